@@ -2,10 +2,11 @@
 //!
 //! `cargo bench --bench buckets` has two parts, and fails when a target is missed:
 //!
-//! - One directory node holds a bucket of 1,000 objects, and another with 1,000 objects spread among `DELETED` (1,000,000)
-//!   deleted keys in one folder. Pages of 1,000 entries are listed from both in turns, and may differ by a factor of two.
-//! - A cluster of three nodes and two file servers expires `EXPIRED` (50,000) objects, with and without versioning. It has to
-//!   expire 2,000 a second, while the p99 of another user's writes and reads at most doubles.
+//! - One directory node holds a bucket of 1,000 objects, and another with 1,000 objects spread among `DELETED`
+//!   (1,000,000) deleted keys in one folder. Pages of 1,000 entries are listed from both in turns, and may differ by a
+//!   factor of two.
+//! - A cluster of three nodes and two file servers expires `EXPIRED` (50,000) objects, with and without versioning. It
+//!   has to expire 2,000 a second, while the p99 of another user's writes and reads at most doubles.
 //!
 //! A size of 0 skips its part.
 
@@ -24,19 +25,19 @@ use ringmaster_harness::{Cluster, User};
 use rusty_s3::actions::{DeleteObject, GetObject, S3Action as _};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 use serde_json::{Value, json};
-use sizes::number;
-use times::Times;
+use sizes::env_number;
+use times::Latencies;
 
 const PAGE: u64 = 1_000;
 const CLIENTS: usize = 64;
 const LISTINGS: usize = 200;
-const MOST: f64 = 2.0;
+const MAX_SLOWDOWN: f64 = 2.0;
 const EXPIRIES_PER_SECOND: f64 = 2_000.0;
-const SIGNED_FOR: Duration = Duration::from_secs(3_600);
+const SIGNATURE_LIFETIME: Duration = Duration::from_secs(3_600);
 
 fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    let (deleted, expired) = (number("DELETED", 1_000_000), number("EXPIRED", 50_000));
+    let (deleted, expired) = (env_number("DELETED", 1_000_000), env_number("EXPIRED", 50_000));
     let mut is_met = deleted == 0 || runtime.block_on(listings(deleted));
     for is_versioned in [false, true] {
         is_met &= expired == 0 || runtime.block_on(lifecycle(expired, is_versioned));
@@ -46,23 +47,23 @@ fn main() -> ExitCode {
 }
 
 /// A cluster, whose admin owns the buckets.
-struct Owner {
+struct BucketBench {
     cluster: Cluster,
     leader: usize,
     key: Credentials,
 }
 
-impl Owner {
+impl BucketBench {
     async fn new(cluster: Cluster) -> Self {
         let leader = cluster.leader().await;
         let wanted = json!({"name": "bench", "permission": "write"});
-        let made = cluster.post(&cluster.admin, leader, "/keys", &wanted).await.1;
-        let half = |name: &str| made[name].as_str().expect("a key").to_owned();
-        Self { key: Credentials::new(half("access_key"), half("secret_key")), cluster, leader }
+        let created = cluster.post(&cluster.admin, leader, "/keys", &wanted).await.1;
+        let field = |name: &str| created[name].as_str().expect("a key").to_owned();
+        Self { key: Credentials::new(field("access_key"), field("secret_key")), cluster, leader }
     }
 
     async fn call(&self, route: &str, body: &Value) {
-        let (status, response) = self.cluster.insist(&self.cluster.admin, self.leader, route, body).await;
+        let (status, response) = self.cluster.post_with_retry(&self.cluster.admin, self.leader, route, body).await;
         assert!(status < 300, "{route}: {response}");
     }
 
@@ -95,7 +96,7 @@ impl Owner {
 
     async fn put(&self, bucket: &Bucket, keys: impl Iterator<Item = String>, bytes: usize) {
         let put = async |key: String| {
-            let url = bucket.put_object(Some(&self.key), &key).sign(SIGNED_FOR);
+            let url = bucket.put_object(Some(&self.key), &key).sign(SIGNATURE_LIFETIME);
             self.send(|| self.cluster.http.put(url.clone()).body(vec![7_u8; bytes])).await;
         };
         stream::iter(keys).for_each_concurrent(CLIENTS, put).await;
@@ -103,7 +104,7 @@ impl Owner {
 
     async fn delete(&self, bucket: &Bucket, keys: impl Iterator<Item = String>) {
         let delete = async |key: String| {
-            let url = DeleteObject::new(bucket, Some(&self.key), &key).sign(SIGNED_FOR);
+            let url = DeleteObject::new(bucket, Some(&self.key), &key).sign(SIGNATURE_LIFETIME);
             self.send(|| self.cluster.http.delete(url.clone())).await;
         };
         stream::iter(keys).for_each_concurrent(CLIENTS, delete).await;
@@ -113,7 +114,7 @@ impl Owner {
     async fn list(&self, bucket: &Bucket, (name, value): (&str, &str)) -> Duration {
         let mut list = GetObject::new(bucket, Some(&self.key), "");
         list.query_mut().insert(name, value);
-        let (url, began) = (list.sign(SIGNED_FOR), Instant::now());
+        let (url, began) = (list.sign(SIGNATURE_LIFETIME), Instant::now());
         let page = self.send(|| self.cluster.http.get(url.clone())).await;
         let took = began.elapsed();
         assert_eq!(page.matches("<Key>").count() as u64, PAGE);
@@ -125,8 +126,8 @@ impl Owner {
     }
 
     /// Times the writes and reads of another user until `is_over`.
-    async fn probe(&self, user: &User, is_over: impl AsyncFn() -> bool) -> [Times; 2] {
-        let [mut writes, mut reads] = <[Times; 2]>::default();
+    async fn probe(&self, user: &User, is_over: impl AsyncFn() -> bool) -> [Latencies; 2] {
+        let [mut writes, mut reads] = <[Latencies; 2]>::default();
         while !is_over().await {
             let began = Instant::now();
             let written =
@@ -147,45 +148,45 @@ fn key(number: u64) -> String {
 }
 
 async fn listings(deleted: u64) -> bool {
-    let owner = Owner::new(Cluster::start(1, 2).await).await;
-    let (small, large) = (owner.create("small", true).await, owner.create("large", true).await);
+    let bench = BucketBench::new(Cluster::start(1, 2).await).await;
+    let (small, large) = (bench.create("small", true).await, bench.create("large", true).await);
     for bucket in [&small, &large] {
-        owner.put(bucket, (0..PAGE).map(|number| key(number * deleted / PAGE) + "-live"), 0).await;
+        bench.put(bucket, (0..PAGE).map(|number| key(number * deleted / PAGE) + "-live"), 0).await;
     }
     let began = Instant::now();
-    owner.put(&large, (0..deleted).map(key), 0).await;
-    owner.delete(&large, (0..deleted).map(key)).await;
+    bench.put(&large, (0..deleted).map(key), 0).await;
+    bench.delete(&large, (0..deleted).map(key)).await;
     println!("{deleted} keys were written and deleted in {:.0?}", began.elapsed());
     let mut is_met = true;
     for (name, query) in [("ListObjectsV2", ("list-type", "2")), ("ListObjectVersions", ("versions", ""))] {
-        let first = owner.list(&large, query).await;
-        let [mut few, mut many] = <[Times; 2]>::default();
+        let first = bench.list(&large, query).await;
+        let [mut few, mut many] = <[Latencies; 2]>::default();
         for _ in 0..LISTINGS {
-            few.add(owner.list(&small, query).await);
-            many.add(owner.list(&large, query).await);
+            few.add(bench.list(&small, query).await);
+            many.add(bench.list(&large, query).await);
         }
         let ratio = many.percentile(50) as f64 / few.percentile(50) as f64;
         println!("{name}: p50 and p99 in ms: {few} alone, {many} among deleted keys ({ratio:.2}); first {first:.0?}");
-        is_met &= ratio <= MOST;
+        is_met &= ratio <= MAX_SLOWDOWN;
     }
     is_met
 }
 
 async fn lifecycle(objects: u64, is_versioned: bool) -> bool {
-    let owner = Owner::new(Cluster::start(3, 2).await).await;
-    let (bucket, other) = (owner.create("expiring", is_versioned).await, owner.cluster.user("other").await);
-    owner.put(&bucket, (0..objects).map(key), 64).await;
+    let bench = BucketBench::new(Cluster::start(3, 2).await).await;
+    let (bucket, other) = (bench.create("expiring", is_versioned).await, bench.cluster.user("other").await);
+    bench.put(&bucket, (0..objects).map(key), 64).await;
     // Both probes make this request, so that they put the same load on the node.
-    let is_gone = async |number: u64| !owner.exists(&format!("/expiring/{}", key(number))).await;
+    let is_gone = async |number: u64| !bench.exists(&format!("/expiring/{}", key(number))).await;
     let quiet = Duration::from_secs_f64(objects as f64 / EXPIRIES_PER_SECOND);
     tokio::time::sleep(Duration::from_secs(3)).await;
     let began = Instant::now();
-    let before = owner.probe(&other, async || is_gone(objects - 1).await || began.elapsed() > quiet).await;
+    let before = bench.probe(&other, async || is_gone(objects - 1).await || began.elapsed() > quiet).await;
     let rule = json!({"Status": "Enabled", "Filter": {}, "Expiration": {"Date": "2020-01-01"}});
-    owner.set("expiring", "lifecycle", json!({"Rules": [rule]})).await;
+    bench.set("expiring", "lifecycle", json!({"Rules": [rule]})).await;
     ringmaster_harness::until("the first object expires", async || is_gone(0).await).await;
     let began = Instant::now();
-    let during = owner.probe(&other, async || is_gone(objects - 1).await).await;
+    let during = bench.probe(&other, async || is_gone(objects - 1).await).await;
     let rate = objects as f64 / began.elapsed().as_secs_f64();
     println!(
         "{objects} objects expired at {rate:.0} a second, {} versioning",
@@ -195,7 +196,7 @@ async fn lifecycle(objects: u64, is_versioned: bool) -> bool {
     for ((name, before), during) in ["write", "read"].into_iter().zip(before).zip(during) {
         let ratio = during.percentile(99) as f64 / before.percentile(99) as f64;
         println!("  {name}: p50 and p99 in ms: {before} before, {during} meanwhile ({ratio:.2})");
-        is_met &= ratio <= MOST;
+        is_met &= ratio <= MAX_SLOWDOWN;
     }
     is_met
 }

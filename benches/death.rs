@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use ringmaster_harness::{Cluster, Setup};
 use serde_json::Value;
-use sizes::number;
+use sizes::env_number;
 use small_files::fill;
 
 const FEW: u64 = 200;
@@ -27,22 +27,22 @@ fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(run())
 }
 
-struct Subject {
+struct MeasuredCluster {
     files: u64,
     cluster: Cluster,
-    deaths: Vec<Death>,
+    deaths: Vec<FailureCost>,
 }
 
-struct Death {
+struct FailureCost {
     entries: u64,
     /// From `kill -9` until the leader's `/ring` says `down`.
-    seen: Duration,
+    detected_after: Duration,
     /// The number of files that lost a copy, as the leader first reports it.
-    named: u64,
+    affected_files: u64,
 }
 
 async fn run() -> ExitCode {
-    let (many, rounds, writers) = (number("FILES", 200_000), number("ROUNDS", 3), number("WRITERS", 64));
+    let (many, rounds, writers) = (env_number("FILES", 200_000), env_number("ROUNDS", 3), env_number("WRITERS", 64));
     let mut subjects = Vec::new();
     for files in [FEW, many] {
         let setup = Setup::new(3, 2)
@@ -53,40 +53,40 @@ async fn run() -> ExitCode {
         let start = Instant::now();
         fill(&cluster, files, writers).await;
         println!("{files} files written in {:.1} s", start.elapsed().as_secs_f64());
-        subjects.push(Subject { files, cluster, deaths: Vec::new() });
+        subjects.push(MeasuredCluster { files, cluster, deaths: Vec::new() });
     }
     for _ in 0..rounds {
         for subject in &mut subjects {
-            subject.die().await;
+            subject.kill_and_restart().await;
         }
     }
     println!("\n{:>8} {:>12} {:>20} {:>26}", "files", "files named", "entries per death", "declared down after");
-    let mut good = true;
+    let mut passed = true;
     for subject in &subjects {
-        let of = |pick: fn(&Death) -> String| subject.deaths.iter().map(pick).collect::<Vec<_>>().join(" ");
+        let of = |pick: fn(&FailureCost) -> String| subject.deaths.iter().map(pick).collect::<Vec<_>>().join(" ");
         println!(
             "{:>8} {:>12} {:>20} {:>26}",
             subject.files,
-            subject.deaths[0].named,
+            subject.deaths[0].affected_files,
             of(|death| death.entries.to_string()),
-            of(|death| format!("{:.2}s", death.seen.as_secs_f64())),
+            of(|death| format!("{:.2}s", death.detected_after.as_secs_f64())),
         );
-        good &= subject.deaths.iter().all(|death| death.entries == 1 && death.named == subject.files);
+        passed &= subject.deaths.iter().all(|death| death.entries == 1 && death.affected_files == subject.files);
     }
-    println!("{} one entry for each death", if good { "ok    " } else { "BROKEN" });
-    if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!("{} one entry for each death", if passed { "ok    " } else { "BROKEN" });
+    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-impl Subject {
+impl MeasuredCluster {
     /// Kills the first file server, waits until it is declared down, and restarts it with its data.
-    async fn die(&mut self) {
+    async fn kill_and_restart(&mut self) {
         let cluster = &mut self.cluster;
         let leader = cluster.leader().await;
-        quiet(cluster, leader).await;
+        wait_for_idle_log(cluster, leader).await;
         let before = cluster.metric(leader, "ringmaster_raft_applied_index").await;
         let start = Instant::now();
         cluster.servers[0].kill();
-        let (seen, named) = loop {
+        let (detected_after, affected_files) = loop {
             let row = row(cluster, leader).await;
             if row["state"] == "down" {
                 break (start.elapsed(), row["moving"].as_u64().unwrap_or_default());
@@ -95,14 +95,14 @@ impl Subject {
             tokio::time::sleep(Duration::from_millis(5)).await;
         };
         let entries = cluster.metric(leader, "ringmaster_raft_applied_index").await - before;
-        self.deaths.push(Death { entries, seen, named });
+        self.deaths.push(FailureCost { entries, detected_after, affected_files });
         cluster.servers[0].start();
-        let back = Instant::now();
+        let restarted = Instant::now();
         while row(cluster, leader).await["state"] != "up" || pending(cluster, leader).await > 0 {
-            assert!(back.elapsed() < Duration::from_secs(900), "it is not taken back");
+            assert!(restarted.elapsed() < Duration::from_secs(900), "it is not taken back");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        println!("{} files taken back in {:.1} s", self.files, back.elapsed().as_secs_f64());
+        println!("{} files taken back in {:.1} s", self.files, restarted.elapsed().as_secs_f64());
     }
 }
 
@@ -117,7 +117,7 @@ async fn pending(cluster: &Cluster, leader: usize) -> u64 {
 }
 
 /// Waits until no entry has been applied for ten heartbeats.
-async fn quiet(cluster: &Cluster, leader: usize) {
+async fn wait_for_idle_log(cluster: &Cluster, leader: usize) {
     let (mut last, mut since) = (0, Instant::now());
     while since.elapsed() < 10 * HEARTBEAT {
         let now = cluster.metric(leader, "ringmaster_raft_applied_index").await;

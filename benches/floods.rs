@@ -19,17 +19,17 @@ use std::time::{Duration, Instant};
 
 use rcgen::{CertificateParams, KeyPair};
 use reqwest::RequestBuilder;
-use ringmaster_harness::crowd::{Crowd, Manner, addresses, unread_downloads};
+use ringmaster_harness::connection_flood::{ConnectionFlood, StallMode, addresses, unread_downloads};
 use ringmaster_harness::{Cluster, Setup, User, noise, write_secret};
 use serde_json::json;
-use sizes::number;
+use sizes::env_number;
 use tokio::task::JoinSet;
 
 /// Maximum memory growth of a process during a flood, in bytes.
-const MEMORY: u64 = 128 << 20;
-const LONGER: f64 = 3.0;
+const MAX_MEMORY_GROWTH: u64 = 128 << 20;
+const MAX_SLOWDOWN: f64 = 3.0;
 /// Minimum throughput with TLS, as a fraction of that without.
-const LEFT: f64 = 0.85;
+const MIN_TLS_RATIO: f64 = 0.85;
 const DOWNLOADS: usize = 300;
 
 fn main() -> ExitCode {
@@ -37,16 +37,16 @@ fn main() -> ExitCode {
 }
 
 async fn run() -> ExitCode {
-    let calm = floods(Duration::from_secs(number("SECONDS", 15)), number("RATE", 60)).await;
-    let fast = throughput(number("MIB", 64) << 20).await;
-    if calm && fast { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let resilient = floods(Duration::from_secs(env_number("SECONDS", 15)), env_number("RATE", 60)).await;
+    let fast = throughput(env_number("MIB", 64) << 20).await;
+    if resilient && fast { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// The load on the cluster while the user is measured. `Peace` is the baseline without load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flood {
     Peace,
-    Held(Manner),
+    Held(StallMode),
     SlowReaders,
     Guesses,
     Signups,
@@ -56,10 +56,10 @@ enum Flood {
 
 const FLOODS: [Flood; 10] = [
     Flood::Peace,
-    Flood::Held(Manner::Idle),
-    Flood::Held(Manner::HalfHead),
-    Flood::Held(Manner::HalfBody),
-    Flood::Held(Manner::Unread),
+    Flood::Held(StallMode::Idle),
+    Flood::Held(StallMode::HalfHead),
+    Flood::Held(StallMode::HalfBody),
+    Flood::Held(StallMode::Unread),
     Flood::SlowReaders,
     Flood::Guesses,
     Flood::Signups,
@@ -72,8 +72,8 @@ async fn floods(time: Duration, rate: u64) -> bool {
     let (user, other) = (cluster.user("user").await, cluster.user("other").await);
     assert_eq!(cluster.put(&other, 0, "/write?path=/large", noise(1, 40 << 20), &[]).await.0, 201);
     for at in 0..1000 {
-        let (status, said) = cluster.post(&other, 0, "/mkdir", &json!({"path": format!("/many-{at}")})).await;
-        assert_eq!(status, 201, "{said}");
+        let (status, body) = cluster.post(&other, 0, "/mkdir", &json!({"path": format!("/many-{at}")})).await;
+        assert_eq!(status, 201, "{body}");
     }
     // Warms the caches.
     work(&cluster, &user, Duration::from_secs(3)).await;
@@ -81,7 +81,7 @@ async fn floods(time: Duration, rate: u64) -> bool {
         "{:<18} {:>8} {:>7} {:>9} {:>9} {:>8} {:>9} {:>9}",
         "flood", "requests", "failed", "p50 ms", "p99 ms", "p99 x", "MiB more", "elections"
     );
-    let (mut good, mut in_peace) = (true, 0.0);
+    let (mut good, mut baseline_p99) = (true, 0.0);
     for flood in FLOODS {
         let (memory, term) = (memory(&cluster), term(&cluster).await);
         let (mut held, mut crowd) = (Vec::new(), None);
@@ -89,9 +89,9 @@ async fn floods(time: Duration, rate: u64) -> bool {
         match flood {
             Flood::Peace => {}
             Flood::Held(manner) => {
-                let strangers = Crowd::start(&addresses(&cluster), manner);
-                strangers.stands().await;
-                crowd = Some(strangers);
+                let flooders = ConnectionFlood::start(&addresses(&cluster), manner);
+                flooders.wait_established().await;
+                crowd = Some(flooders);
             }
             Flood::SlowReaders => {
                 for node in &cluster.nodes {
@@ -107,10 +107,10 @@ async fn floods(time: Duration, rate: u64) -> bool {
         times.sort_unstable();
         let ms = |percent: usize| times[(times.len() - 1) * percent / 100].as_secs_f64() * 1000.0;
         if flood == Flood::Peace {
-            in_peace = ms(99);
+            baseline_p99 = ms(99);
         }
-        let longer = ms(99) / in_peace;
-        let more = self::memory(&cluster)
+        let slowdown = ms(99) / baseline_p99;
+        let growth = self::memory(&cluster)
             .iter()
             .zip(memory)
             .map(|(now, before)| now.saturating_sub(before))
@@ -122,14 +122,15 @@ async fn floods(time: Duration, rate: u64) -> bool {
             flood => format!("{flood:?}"),
         };
         println!(
-            "{name:<18} {:>8} {failed:>7} {:>9.2} {:>9.2} {longer:>8.2} {:>9} {elections:>9}",
+            "{name:<18} {:>8} {failed:>7} {:>9.2} {:>9.2} {slowdown:>8.2} {:>9} {elections:>9}",
             times.len(),
             ms(50),
             ms(99),
-            more >> 20
+            growth >> 20
         );
-        let suspect = suspicions(&cluster).await;
-        let is_good = failed == 0 && more < MEMORY && elections == 0 && suspect == 0 && longer <= LONGER;
+        let suspect = servers_not_up(&cluster).await;
+        let is_good =
+            failed == 0 && growth < MAX_MEMORY_GROWTH && elections == 0 && suspect == 0 && slowdown <= MAX_SLOWDOWN;
         if !is_good {
             println!("BROKEN {name}: {failed} failed, {suspect} file servers not up");
         }
@@ -144,12 +145,12 @@ async fn work(cluster: &Cluster, user: &User, time: Duration) -> (Vec<Duration>,
     let (mut times, mut failed) = (Vec::new(), 0);
     while begun.elapsed() < time {
         let (at, path) = (times.len() % 3, format!("/{}", begun.elapsed().as_nanos()));
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         let (status, _) = cluster.put(user, at, &format!("/write?path={path}"), bytes.clone(), &[]).await;
-        times.push(asked.elapsed());
-        let asked = Instant::now();
+        times.push(sent_at.elapsed());
+        let sent_at = Instant::now();
         let read = cluster.read(user, (at + 1) % 3, &path).await;
-        times.push(asked.elapsed());
+        times.push(sent_at.elapsed());
         failed += usize::from(status != 201) + usize::from(read.as_ref() != Ok(&bytes));
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -179,14 +180,14 @@ async fn send(cluster: Arc<Cluster>, user: User, flood: Flood, rate: u64) {
         }
     };
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / u32::try_from(rate.max(1)).unwrap_or(u32::MAX));
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     for at in 0.. {
         ticks.tick().await;
-        while under_way.try_join_next().is_some() {}
-        let answer = request(at).send();
-        under_way.spawn(async move {
-            if let Ok(answer) = answer.await {
-                drop(answer.bytes().await);
+        while in_flight.try_join_next().is_some() {}
+        let response = request(at).send();
+        in_flight.spawn(async move {
+            if let Ok(response) = response.await {
+                drop(response.bytes().await);
             }
         });
     }
@@ -201,7 +202,7 @@ async fn term(cluster: &Cluster) -> u64 {
     cluster.get(0, "/cluster").await.1["term"].as_u64().unwrap_or_default()
 }
 
-async fn suspicions(cluster: &Cluster) -> usize {
+async fn servers_not_up(cluster: &Cluster) -> usize {
     let ring = cluster.get(0, "/ring").await.1;
     ring["servers"].as_array().map_or(0, |servers| servers.iter().filter(|server| server["state"] != "up").count())
 }
@@ -215,9 +216,9 @@ async fn throughput(bytes: u64) -> bool {
     for round in 0..=7 {
         for (cluster, rates) in [&plain, &tls].into_iter().zip(&mut rates) {
             let (path, begun) = (format!("/{round}"), Instant::now());
-            let (status, said) =
+            let (status, body) =
                 cluster.put(&cluster.admin, 0, &format!("/write?path={path}"), file.clone(), &[]).await;
-            assert_eq!(status, 201, "{said}");
+            assert_eq!(status, 201, "{body}");
             let (up, begun) = (begun.elapsed(), Instant::now());
             assert!(cluster.read(&cluster.admin, 0, &path).await.as_ref() == Ok(&file));
             if round > 0 {
@@ -229,16 +230,16 @@ async fn throughput(bytes: u64) -> bool {
     }
     let mut good = true;
     println!("\n{:<10} {:>12} {:>12} {:>8}", "", "plain MiB/s", "TLS MiB/s", "of it");
-    for (way, name) in ["up", "down"].into_iter().enumerate() {
+    for (direction, name) in ["up", "down"].into_iter().enumerate() {
         let [plain, tls] = [0, 1].map(|cluster| {
-            let rates: &mut Vec<f64> = &mut rates[cluster][way];
+            let rates: &mut Vec<f64> = &mut rates[cluster][direction];
             rates.sort_by(f64::total_cmp);
             rates[rates.len() / 2]
         });
         println!("{name:<10} {plain:>12.0} {tls:>12.0} {:>8.2}", tls / plain);
-        good &= tls / plain >= LEFT;
+        good &= tls / plain >= MIN_TLS_RATIO;
     }
-    println!("{} TLS leaves {LEFT} of the throughput", if good { "ok    " } else { "BROKEN" });
+    println!("{} TLS leaves {MIN_TLS_RATIO} of the throughput", if good { "ok    " } else { "BROKEN" });
     good
 }
 

@@ -1,9 +1,9 @@
 //! How quickly a cluster with many files reports its health.
 //!
-//! `cargo bench --bench health` writes a million small files to one directory node and three file servers, kills two of the
-//! servers and runs `ringmaster status` repeatedly. It fails if a run takes more than a second or says "Healthy" after the
-//! failure, or if the unreadable files are not counted exactly within a minute of their servers being declared down.
-//! `FILES` and `WRITERS` in the environment change the sizes.
+//! `cargo bench --bench health` writes a million small files to one directory node and three file servers, kills two of
+//! the servers and runs `ringmaster status` repeatedly. It fails if a run takes more than a second or says "Healthy"
+//! after the failure, or if the unreadable files are not counted exactly within a minute of their servers being
+//! declared down. `FILES` and `WRITERS` in the environment change the sizes.
 
 #![allow(clippy::print_stdout, reason = "a benchmark's output is its purpose")]
 
@@ -15,17 +15,17 @@ use std::time::{Duration, Instant};
 
 use ringmaster_harness::{Cluster, Setup};
 use serde_json::Value;
-use sizes::number;
+use sizes::env_number;
 
 const RESPONSE_LIMIT: Duration = Duration::from_secs(1);
 const REPORT_LIMIT: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() {
-    let files = number("FILES", 1_000_000);
+    let files = env_number("FILES", 1_000_000);
     let mut cluster = Cluster::set_up(Setup::new(1, 3).with_long_election_timeout()).await;
     let start = Instant::now();
-    small_files::fill(&cluster, files, number("WRITERS", 128)).await;
+    small_files::fill(&cluster, files, env_number("WRITERS", 128)).await;
     println!("{files} files written in {:.1?}", start.elapsed());
     poll_status(&cluster, "healthy", |status| status["level"] == "healthy");
 
@@ -51,9 +51,9 @@ fn poll_status(cluster: &Cluster, name: &str, expected: impl Fn(&Value) -> bool)
     command.env("RINGMASTER_URL", cluster.url(0)).env("RINGMASTER_TOKEN", &cluster.admin.token);
     let (start, mut slowest) = (Instant::now(), Duration::ZERO);
     loop {
-        let asked = Instant::now();
+        let run_start = Instant::now();
         let status = serde_json::from_slice(&command.output().expect("the program starts").stdout).expect("JSON");
-        slowest = slowest.max(asked.elapsed());
+        slowest = slowest.max(run_start.elapsed());
         assert!(start.elapsed() < REPORT_LIMIT, "not reported in time: {name}; {status}");
         if expected(&status) {
             println!("{name} after {:.1?}; the slowest `status` took {slowest:.0?}", start.elapsed());

@@ -15,24 +15,24 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use ringmaster_harness::{Cluster, Setup};
 use serde_json::json;
-use sizes::number;
+use sizes::env_number;
 use tokio::time::{Instant, sleep, sleep_until};
 
 const CLIENTS: usize = 64;
-const BETWEEN_INVENTORIES: Duration = Duration::from_secs(4);
+const INVENTORY_INTERVAL: Duration = Duration::from_secs(4);
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let (files, rate, seconds) = (number("FILES", 100_000), number("RATE", 1_000), number("SECONDS", 30));
-    let setup = Setup::new(1, 4).with("RINGMASTER__GARBAGE__INVENTORY", format!("{BETWEEN_INVENTORIES:?}"));
+    let (files, rate, seconds) = (env_number("FILES", 100_000), env_number("RATE", 1_000), env_number("SECONDS", 30));
+    let setup = Setup::new(1, 4).with("RINGMASTER__GARBAGE__INVENTORY", format!("{INVENTORY_INTERVAL:?}"));
     let cluster = Cluster::set_up(setup.with("RINGMASTER__GARBAGE__LINGER", "1s")).await;
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/policy", &json!({"versions_keep": 0})).await.0, 200);
     let put = async |call: &str, file: u64| {
-        let (status, answer) = cluster.put(&cluster.admin, 0, &format!("/{call}?path=/{file}"), "small", &[]).await;
-        assert!((200..300).contains(&status), "{answer}");
+        let (status, response) = cluster.put(&cluster.admin, 0, &format!("/{call}?path=/{file}"), "small", &[]).await;
+        assert!((200..300).contains(&status), "{response}");
     };
     stream::iter(0..files).for_each_concurrent(CLIENTS, |file| put("write", file)).await;
-    sleep(BETWEEN_INVENTORIES).await;
+    sleep(INVENTORY_INTERVAL).await;
 
     println!(
         "{:>10} {:>12} {:>12} {:>12}  of {} copies a server",
@@ -66,12 +66,12 @@ async fn measure(cluster: &Cluster, updates: u64, work: impl Future<Output = ()>
 
 /// Copies deleted, inventories, and copies listed, of all servers together.
 async fn counts(cluster: &Cluster) -> [f64; 3] {
-    let mut told = String::new();
+    let mut metrics = String::new();
     for server in &cluster.servers {
-        told += &cluster.metrics(server).await;
+        metrics += &cluster.metrics(server).await;
     }
     ["deleted", "inventories", "inventory_listed"].map(|name| {
         let name = format!("ringmaster_fileserver_{name}_total ");
-        told.lines().filter_map(|line| line.strip_prefix(&name)?.parse::<f64>().ok()).sum()
+        metrics.lines().filter_map(|line| line.strip_prefix(&name)?.parse::<f64>().ok()).sum()
     })
 }

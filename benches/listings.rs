@@ -21,7 +21,7 @@ use ringmaster::consensus::{Handle, QueryKind};
 use ringmaster::domain::plan::{Observed, plan};
 use ringmaster::domain::terms::{FileRef, PathRef};
 use ringmaster::domain::{Command, FilePath, Outcome, Permission, UserId, command, query};
-use sizes::number;
+use sizes::env_number;
 
 const LISTINGS: usize = 64;
 const WRITERS: u64 = 64;
@@ -30,7 +30,7 @@ const LIMIT: Duration = Duration::from_millis(100);
 
 fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(run(number("SHARED", 12_000), Duration::from_secs(number("SECONDS", 10))))
+    runtime.block_on(run(env_number("SHARED", 12_000), Duration::from_secs(env_number("SECONDS", 10))))
 }
 
 async fn run(shared: u64, time: Duration) -> ExitCode {
@@ -38,7 +38,7 @@ async fn run(shared: u64, time: Duration) -> ExitCode {
     let handle = start(dir.path()).await;
     let (ada, bob) = (signup(&handle, "ada").await, signup(&handle, "bob").await);
     fill(&handle, ada, shared).await;
-    let alone = measure(&handle, ada, time).await;
+    let idle = measure(&handle, ada, time).await;
     let (stop, pages) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let listings: Vec<_> = (0..LISTINGS)
         .map(|_| {
@@ -55,42 +55,42 @@ async fn run(shared: u64, time: Duration) -> ExitCode {
         .collect();
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = pages.load(Ordering::Relaxed);
-    let beside = measure(&handle, ada, time).await;
+    let loaded = measure(&handle, ada, time).await;
     let listed = pages.load(Ordering::Relaxed) - before;
     stop.store(true, Ordering::Relaxed);
     for listing in listings {
         listing.await.expect("it ended");
     }
     println!("{listed} pages in {} s", time.as_secs());
-    let mut good = true;
-    for (what, alone, beside) in [("plan", alone.0, beside.0), ("stat", alone.1, beside.1)] {
-        println!("{what}: alone {alone}; beside {LISTINGS} listings {beside}");
-        good &= beside.worst < LIMIT;
+    let mut passed = true;
+    for (what, idle, loaded) in [("plan", idle.0, loaded.0), ("stat", idle.1, loaded.1)] {
+        println!("{what}: alone {idle}; beside {LISTINGS} listings {loaded}");
+        passed &= loaded.p99 < LIMIT;
     }
     handle.shutdown().await;
-    if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-struct Took {
+struct LatencySummary {
     median: Duration,
-    worst: Duration,
+    p99: Duration,
     count: usize,
 }
 
-impl std::fmt::Display for Took {
+impl std::fmt::Display for LatencySummary {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let ms = |duration: Duration| duration.as_secs_f64() * 1000.0;
-        write!(f, "median {:.1} ms, p99 {:.1} ms ({} times)", ms(self.median), ms(self.worst), self.count)
+        write!(f, "median {:.1} ms, p99 {:.1} ms ({} times)", ms(self.median), ms(self.p99), self.count)
     }
 }
 
-fn took(mut times: Vec<Duration>) -> Took {
+fn summarize(mut times: Vec<Duration>) -> LatencySummary {
     times.sort_unstable();
-    Took { median: times[times.len() / 2], worst: times[times.len() * 99 / 100], count: times.len() }
+    LatencySummary { median: times[times.len() / 2], p99: times[times.len() * 99 / 100], count: times.len() }
 }
 
 /// Times `plan` and `stat` repeatedly, with pauses of 10 ms.
-async fn measure(handle: &Handle, ada: UserId, time: Duration) -> (Took, Took) {
+async fn measure(handle: &Handle, ada: UserId, time: Duration) -> (LatencySummary, LatencySummary) {
     let end = Instant::now() + time;
     let plans = async {
         let mut times = Vec::new();
@@ -104,7 +104,7 @@ async fn measure(handle: &Handle, ada: UserId, time: Duration) -> (Took, Took) {
             times.push(begun.elapsed());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        took(times)
+        summarize(times)
     };
     let stats = async {
         let mut times = Vec::new();
@@ -116,7 +116,7 @@ async fn measure(handle: &Handle, ada: UserId, time: Duration) -> (Took, Took) {
             times.push(begun.elapsed());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        took(times)
+        summarize(times)
     };
     futures_util::future::join(plans, stats).await
 }

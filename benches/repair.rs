@@ -1,11 +1,13 @@
-//! How fast a dead file server's copies are repaired on an idle cluster, beside one light reader and beside saturating clients.
+//! How fast a dead file server's copies are repaired on an idle cluster, beside one light reader and beside saturating
+//! clients.
 //!
-//! For each file size, `cargo bench --bench repair` fills three directory nodes and five file servers and saves their folders. Each
-//! scenario starts from those folders and kills the same server, so all repair the same copies. The speed is measured from the
-//! first new copy until nine tenths are made. Requests are counted from before the kill.
+//! For each file size, `cargo bench --bench repair` fills three directory nodes and five file servers and saves their
+//! folders. Each scenario starts from those folders and kills the same server, so all repair the same copies. The speed
+//! is measured from the first new copy until nine tenths are made. Requests are counted from before the kill.
 //!
-//! It fails if a request fails, if there is an election, or if last copies are repaired below a scenario's target. With more than
-//! two copies repair yields to clients, and it fails instead if the p99 of the saturating clients more than doubles.
+//! It fails if a request fails, if there is an election, or if last copies are repaired below a scenario's target. With
+//! more than two copies repair yields to clients, and it fails instead if the p99 of the saturating clients more than
+//! doubles.
 //!
 //! | variable | default | meaning |
 //! |---|---|---|
@@ -34,8 +36,8 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use ringmaster_harness::{Cluster, Process, Setup, files_below, noise, until};
 use rustix::fs::{Advice, fadvise};
-use sizes::number;
-use throttle::Disks;
+use sizes::env_number;
+use throttle::ThrottledDisks;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -58,7 +60,7 @@ struct Scenario {
 }
 
 #[derive(Clone, Copy)]
-struct Files {
+struct StoredFiles {
     count: u64,
     size: u64,
     /// The bytes on the server that is killed.
@@ -72,13 +74,13 @@ struct Sample {
     error: Option<reqwest::Error>,
 }
 
-type Turn = std::ops::Range<Instant>;
+type TimeWindow = std::ops::Range<Instant>;
 
 struct Measurement {
     bytes_per_second: f64,
     samples: Vec<Sample>,
-    normal: Turn,
-    repair: Turn,
+    normal: TimeWindow,
+    repair: TimeWindow,
     had_election: bool,
 }
 
@@ -96,29 +98,29 @@ fn main() -> ExitCode {
 }
 
 async fn run() -> ExitCode {
-    let (readers, pause_ms) = (number("CLIENTS", 24), number("PAUSE_MS", 0));
+    let (readers, pause_ms) = (env_number("CLIENTS", 24), env_number("PAUSE_MS", 0));
     let scenarios = [
         Scenario { name: "idle", readers: 0, writers: 0, pause_ms: 0, target: 1.0 },
         Scenario { name: "one light reader", readers: 1, writers: 0, pause_ms: 500, target: 0.8 },
         Scenario {
             name: "saturating clients",
             readers,
-            writers: number("WRITERS", readers / 3),
+            writers: env_number("WRITERS", readers / 3),
             pause_ms,
             target: 0.3,
         },
     ];
     let scenarios = if readers == 0 { &scenarios[..1] } else { &scenarios[..] };
-    let sizes = match number("BYTES", 0) {
+    let sizes = match env_number("BYTES", 0) {
         0 => vec![4 << 10, 200 << 10, 8 << 20],
         size => vec![size],
     };
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name).collect();
     let mut table = vec![format!("| file size | {} | failed requests |", names.join(" | "))];
-    let mut holds = true;
+    let mut passed = true;
     for size in sizes {
         // Declared before the cluster, so that it is dropped after it.
-        let disks = (number("IOPS", 0) > 0).then(|| Disks::mount(5));
+        let disks = (env_number("IOPS", 0) > 0).then(|| ThrottledDisks::mount(5));
         let mut cluster = start(disks.as_ref()).await;
         let files = fill(&cluster, size).await;
         cluster.kill_all();
@@ -129,7 +131,7 @@ async fn run() -> ExitCode {
         for scenario in scenarios {
             restore(&mut cluster).await;
             if let Some(disks) = &disks {
-                disks.limit(cluster.nodes.iter().chain(&cluster.servers).map(Process::pid), number("IOPS", 0));
+                disks.limit(cluster.nodes.iter().chain(&cluster.servers).map(Process::pid), env_number("IOPS", 0));
             }
             let measured = measure(&mut cluster, scenario, files, disks.is_some() || readers == 0).await;
             cluster.kill_all();
@@ -138,20 +140,20 @@ async fn run() -> ExitCode {
                 (speed / size as f64, speed / f64::from(1 << 20), speed / *idle.get_or_insert(speed));
             let cell = format!("{copies:.0} copies/s, {mib:.1} MiB/s ({ratio:.2})");
             println!("{}: {cell} over {:.1?}", scenario.name, measured.repair.end - measured.repair.start);
-            holds &= judge(scenario, &measured, ratio);
+            passed &= check_targets(scenario, &measured, ratio);
             failed += measured.samples.iter().filter(|sample| sample.error.is_some()).count();
             cells.push(cell);
         }
         table.push(format!("| {} KiB | {} | {failed} |", size as f64 / 1024.0, cells.join(" | ")));
     }
     println!("\n{}", table.join("\n"));
-    if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Prints the clients' latencies and every missed target. `ratio` is the speed relative to the idle cluster.
-fn judge(scenario: &Scenario, measured: &Measurement, ratio: f64) -> bool {
+fn check_targets(scenario: &Scenario, measured: &Measurement, ratio: f64) -> bool {
     let mut missed = Vec::new();
-    let yields = number("COPIES", 2) > 2;
+    let yields = env_number("COPIES", 2) > 2;
     for (name, is_write, clients) in [("reads", false, scenario.readers), ("writes", true, scenario.writers)] {
         let samples: Vec<_> = measured.samples.iter().filter(|sample| sample.is_write == is_write).collect();
         if clients > 0 {
@@ -173,16 +175,18 @@ fn judge(scenario: &Scenario, measured: &Measurement, ratio: f64) -> bool {
     missed.is_empty()
 }
 
-async fn measure(cluster: &mut Cluster, scenario: &Scenario, files: Files, is_cold: bool) -> Measurement {
-    let cool = |cluster: &Cluster| cluster.servers.iter().filter(|_| is_cold).for_each(|server| forget(&server.data));
-    let (turn, stop) = (Duration::from_millis(number("TURN_MS", 12_000)), Arc::new(AtomicBool::new(false)));
+async fn measure(cluster: &mut Cluster, scenario: &Scenario, files: StoredFiles, is_cold: bool) -> Measurement {
+    let cool = |cluster: &Cluster| {
+        cluster.servers.iter().filter(|_| is_cold).for_each(|server| evict_page_cache(&server.data))
+    };
+    let (turn, stop) = (Duration::from_millis(env_number("TURN_MS", 12_000)), Arc::new(AtomicBool::new(false)));
     let (leader, first_term) = (cluster.leader().await, term(cluster).await);
     cool(cluster);
     let clients = 0..scenario.readers + scenario.writers;
-    let clients: Vec<_> = clients.map(|client| user(cluster, scenario, client, files, &stop)).collect();
+    let clients: Vec<_> = clients.map(|client| spawn_client(cluster, scenario, client, files, &stop)).collect();
     sleep(turn / 12).await;
     let began = Instant::now();
-    sleep(if number("COPIES", 2) > 2 { turn } else { turn / 6 }).await;
+    sleep(if env_number("COPIES", 2) > 2 { turn } else { turn / 6 }).await;
     let normal = began..Instant::now();
 
     cluster.servers[0].kill();
@@ -252,7 +256,7 @@ async fn server_metric(cluster: &Cluster, server: &Process, name: &str) -> Optio
     cluster.try_metrics(server).await?.lines().find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
 }
 
-async fn start(disks: Option<&Disks>) -> Cluster {
+async fn start(disks: Option<&ThrottledDisks>) -> Cluster {
     let mut setup = Setup::new(3, 5).without_grace_periods().without_file_cache();
     for (name, key) in [
         ("COPIES", "RINGMASTER__REPLICATION__COPIES"),
@@ -285,7 +289,7 @@ async fn term(cluster: &Cluster) -> u64 {
 }
 
 /// Prints the latencies of the requests that began in a turn. Returns their p99 in ms, or NaN if there are none.
-fn p99(name: &str, phase: &str, samples: &[&Sample], turn: &Turn) -> f64 {
+fn p99(name: &str, phase: &str, samples: &[&Sample], turn: &TimeWindow) -> f64 {
     let mut times: Vec<_> =
         samples.iter().filter(|sample| turn.contains(&sample.began)).map(|sample| sample.took).collect();
     times.sort_unstable();
@@ -297,15 +301,15 @@ fn p99(name: &str, phase: &str, samples: &[&Sample], turn: &Turn) -> f64 {
 }
 
 /// Drops the synced files below a directory from the page cache.
-fn forget(dir: &Path) {
+fn evict_page_cache(dir: &Path) {
     for file in files_below(dir).into_iter().filter_map(|path| File::open(path).ok()) {
         fadvise(&file, 0, None, Advice::DontNeed).expect("advised");
     }
 }
 
-async fn fill(cluster: &Cluster, size: u64) -> Files {
+async fn fill(cluster: &Cluster, size: u64) -> StoredFiles {
     let (body, next) = (noise(1, size as usize), AtomicU64::new(0));
-    let (most, limit) = match number("FILES", 0) {
+    let (max_files, limit) = match env_number("FILES", 0) {
         0 => (MAX_FILL_BYTES.div_ceil(size), FILL_TIME),
         count => (count, Duration::MAX),
     };
@@ -314,19 +318,19 @@ async fn fill(cluster: &Cluster, size: u64) -> Files {
         sleep(STAGGER * position).await;
         while began.elapsed() < limit {
             let file = next.fetch_add(1, Ordering::Relaxed);
-            if file >= most {
+            if file >= max_files {
                 return;
             }
             let (status, response) =
-                cluster.insist_put(&cluster.admin, leader, &format!("/write?path=/f{file}"), &body).await;
+                cluster.put_with_retry(&cluster.admin, leader, &format!("/write?path=/f{file}"), &body).await;
             assert!((200..300).contains(&status), "cannot store a file: {response}");
         }
     };
     join_all((0..if size > MAX_READ_BYTES { 8 } else { 48 }).map(writer)).await;
-    let count = next.load(Ordering::Relaxed).min(most);
+    let count = next.load(Ordering::Relaxed).min(max_files);
     println!("\n{count} files of {size} bytes written in {:.1?}", began.elapsed());
     let lost_bytes = server_metric(cluster, &cluster.servers[0], "stored_bytes_total").await.expect("a metric");
-    Files { count, size, lost_bytes }
+    StoredFiles { count, size, lost_bytes }
 }
 
 /// Reads the response up to its last byte. There is no retry.
@@ -335,17 +339,17 @@ async fn send(request: reqwest::RequestBuilder) -> reqwest::Result<()> {
 }
 
 /// Reads random files or writes new ones until `stop`.
-fn user(
+fn spawn_client(
     cluster: &Cluster,
     scenario: &Scenario,
     client: u64,
-    files: Files,
+    files: StoredFiles,
     stop: &Arc<AtomicBool>,
 ) -> JoinHandle<Vec<Sample>> {
     let is_write = client >= scenario.readers;
     let url = cluster.url(client as usize % cluster.nodes.len()).to_owned();
     let (http, token, stop) = (cluster.http.clone(), cluster.admin.token.clone(), Arc::clone(stop));
-    let body = bytes::Bytes::from(noise(3, number("WRITE_BYTES", 4096) as usize));
+    let body = bytes::Bytes::from(noise(3, env_number("WRITE_BYTES", 4096) as usize));
     let (pause_us, mut state) = (scenario.pause_ms * 1000, client);
     let mut below = move |limit: u64| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -19,40 +19,40 @@ use std::time::{Duration, Instant};
 
 use ringmaster_harness::{Cluster, User, noise};
 use serde_json::json;
-use sizes::number;
-use times::Times;
+use sizes::env_number;
+use times::Latencies;
 
-const PARTS: u32 = 20;
+const INTERVALS: u32 = 20;
 /// Maximum p99, as a multiple of the median.
-const LONGEST: u64 = 3;
+const MAX_P99_RATIO: u64 = 3;
 
 /// The latencies of `/mkdir` and `/write`.
-type Both = [Times; 2];
+type RequestLatencies = [Latencies; 2];
 
 fn main() -> ExitCode {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime").block_on(run())
 }
 
 async fn run() -> ExitCode {
-    let part = Duration::from_secs(number("SECONDS", 300)) / PARTS;
+    let part = Duration::from_secs(env_number("SECONDS", 300)) / INTERVALS;
     let mut cluster = Cluster::start(3, 4).await;
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
-    let (taken, failed) = (Arc::new(Mutex::new(Both::default())), Arc::new(AtomicU64::new(0)));
-    let clients: Vec<_> = (0..number("CLIENTS", 64))
+    let (latencies, failed) = (Arc::new(Mutex::new(RequestLatencies::default())), Arc::new(AtomicU64::new(0)));
+    let clients: Vec<_> = (0..env_number("CLIENTS", 64))
         .map(|client| {
             let (http, url, user) = (cluster.http.clone(), cluster.url(leader).to_owned(), cluster.admin.clone());
-            tokio::spawn(work(http, url, user, client, Arc::clone(&taken), Arc::clone(&failed)))
+            tokio::spawn(work(http, url, user, client, Arc::clone(&latencies), Arc::clone(&failed)))
         })
         .collect();
     // Warms the caches.
     tokio::time::sleep(Duration::from_secs(3)).await;
-    *taken.lock().expect("no client panics") = Both::default();
+    *latencies.lock().expect("no client panics") = RequestLatencies::default();
 
     println!("{:>6} {:>9} {:>14} {:>14}  ms, the median and the 99th percentile", "s", "requests", "/mkdir", "/write");
-    let mut all = Both::default();
-    for at in 1..=PARTS {
-        if at == PARTS / 3 {
+    let mut all = RequestLatencies::default();
+    for at in 1..=INTERVALS {
+        if at == INTERVALS / 3 {
             cluster.servers.iter().chain(&cluster.nodes).for_each(|process| assert!(process.is_started()));
             let node = &mut cluster.nodes[follower];
             let pid = rustix::process::Pid::from_raw(node.pid().cast_signed()).expect("a process");
@@ -62,9 +62,9 @@ async fn run() -> ExitCode {
             println!("{:>6} a follower is started again", (part * at).as_secs());
         }
         tokio::time::sleep(part).await;
-        let part_taken = std::mem::take(&mut *taken.lock().expect("no client panics"));
-        print(&(part * at).as_secs().to_string(), &part_taken);
-        all.iter_mut().zip(part_taken).for_each(|(all, part)| all.join(part));
+        let interval_latencies = std::mem::take(&mut *latencies.lock().expect("no client panics"));
+        print(&(part * at).as_secs().to_string(), &interval_latencies);
+        all.iter_mut().zip(interval_latencies).for_each(|(all, part)| all.merge(part));
     }
     clients.iter().for_each(tokio::task::JoinHandle::abort);
     print("all", &all);
@@ -75,7 +75,7 @@ async fn run() -> ExitCode {
         ("nobody else leads", cluster.leader().await == leader),
         (
             "p99 at most three times the median",
-            all.iter().all(|all| all.percentile(99) <= LONGEST * all.percentile(50)),
+            all.iter().all(|all| all.percentile(99) <= MAX_P99_RATIO * all.percentile(50)),
         ),
     ];
     for (bound, holds) in bounds {
@@ -84,9 +84,9 @@ async fn run() -> ExitCode {
     if bounds.iter().all(|(_, holds)| *holds) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn print(when: &str, both: &Both) {
-    let requests: usize = both.iter().map(Times::count).sum();
-    println!("{when:>6} {requests:>9} {:>14} {:>14}", both[0], both[1]);
+fn print(when: &str, latencies: &RequestLatencies) {
+    let requests: usize = latencies.iter().map(Latencies::count).sum();
+    println!("{when:>6} {requests:>9} {:>14} {:>14}", latencies[0], latencies[1]);
 }
 
 async fn work(
@@ -94,7 +94,7 @@ async fn work(
     url: String,
     user: User,
     client: u64,
-    taken: Arc<Mutex<Both>>,
+    latencies: Arc<Mutex<RequestLatencies>>,
     failed: Arc<AtomicU64>,
 ) {
     let bytes = noise(client, 4096);
@@ -106,13 +106,13 @@ async fn work(
         ];
         for (request, which) in requests.into_iter().zip(0..) {
             let begun = Instant::now();
-            let answer = request.bearer_auth(&user.token).send().await;
-            let is_good = answer.as_ref().is_ok_and(|answer| answer.status().is_success());
+            let response = request.bearer_auth(&user.token).send().await;
+            let is_good = response.as_ref().is_ok_and(|response| response.status().is_success());
             if !is_good {
-                eprintln!("{answer:?}");
+                eprintln!("{response:?}");
                 failed.fetch_add(1, Ordering::Relaxed);
             }
-            taken.lock().expect("no client panics")[which].add(begun.elapsed());
+            latencies.lock().expect("no client panics")[which].add(begun.elapsed());
         }
     }
 }

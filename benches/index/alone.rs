@@ -13,9 +13,9 @@ use ringmaster::domain::{Command, NodeId, Outcome, Proposal};
 use ringmaster::protocol::secret::ClusterSecret;
 use ringmaster::trust::{Authority, Credentials, Identity};
 
-struct NoCalls;
+struct NoPeerService;
 
-impl PeerService for NoCalls {
+impl PeerService for NoPeerService {
     fn serve(&self, _: NodeId, _: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         Box::pin(async { Err("a cluster of one calls nobody".to_owned()) })
     }
@@ -44,7 +44,7 @@ pub(crate) async fn start(dir: &Path) -> Handle {
         clock: SharedClock::system(),
         tuning: Tuning::default(),
     };
-    let handle = Handle::start(options, Arc::new(NoCalls)).await.expect("the node starts");
+    let handle = Handle::start(options, Arc::new(NoPeerService)).await.expect("the node starts");
     let mut status = handle.watch();
     status.wait_for(|status| status.ready && status.leader.is_some()).await.expect("the node leads");
     handle

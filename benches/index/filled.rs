@@ -14,30 +14,30 @@ use ringmaster::domain::{
 };
 
 use crate::alone::{propose, start};
-use crate::times::Times;
+use crate::times::Latencies;
 
 pub(crate) const PASSWORD: &str = "a password for benchmarks";
-const HOLDING: u64 = 4;
+const SERVERS_WITH_DATA: u64 = 4;
 const WRITERS: u64 = 256;
-const FILES_IN_A_DIRECTORY: u64 = 1_000;
+const FILES_PER_DIRECTORY: u64 = 1_000;
 /// Approximate number of copies in one inventory range.
-const STRETCH: u64 = 1_000;
+const COPIES_PER_RANGE: u64 = 1_000;
 
 /// A cluster whose node runs in this process.
-pub(crate) struct Filled {
+pub(crate) struct FilledCluster {
     pub(crate) files: u64,
-    pub(crate) commits_a_second: f64,
+    pub(crate) commit_rate: f64,
     handle: Handle,
     user: UserId,
     /// The most rows that a server's failure changed.
     pub(crate) rows: usize,
-    pub(crate) write: Times,
-    pub(crate) death: Times,
-    pub(crate) back: Times,
-    pub(crate) inventory: Times,
+    pub(crate) write: Latencies,
+    pub(crate) death: Latencies,
+    pub(crate) rejoin: Latencies,
+    pub(crate) inventory: Latencies,
 }
 
-impl Filled {
+impl FilledCluster {
     /// Creates a cluster in `dir` with `files` files, stored on four of its `servers` servers.
     pub(crate) async fn new(dir: &Path, files: u64, servers: u64) -> Self {
         let handle = start(dir).await;
@@ -64,14 +64,14 @@ impl Filled {
         for writer in writers {
             writer.await.expect("the writer finished");
         }
-        let commits_a_second = files as f64 / begun.elapsed().as_secs_f64();
-        let [write, death, back, inventory] = <[Times; 4]>::default();
-        Self { files, commits_a_second, handle, user, rows: 0, write, death, back, inventory }
+        let commit_rate = files as f64 / begun.elapsed().as_secs_f64();
+        let [write, death, rejoin, inventory] = <[Latencies; 4]>::default();
+        Self { files, commit_rate, handle, user, rows: 0, write, death, rejoin, inventory }
     }
 
     /// Times a write, a server's failure and its return on discarded overlays, and the comparison of one inventory
     /// range.
-    pub(crate) async fn rehearse(&mut self, number: u64) {
+    pub(crate) async fn dry_run(&mut self, number: u64) {
         let (user, file, files) = (self.user, self.files + number, self.files);
         let measured = self.handle.read_local(move |store| {
             let (now, server_id, epoch) = (query::cluster_time(store)?.plus_ms(1), ServerId(1), Epoch(1));
@@ -80,22 +80,22 @@ impl Filled {
             let mut overlay = Overlay::new(store);
             let death = timed(&mut overlay, now, command::ServerDown { server_id, epoch, incarnation: None }.into())?;
             let rows = overlay.len();
-            let back = timed(&mut overlay, now.plus_ms(1), registration(1))?;
-            let width = u128::MAX / u128::from((files * 2 / HOLDING / STRETCH).max(1));
-            let after = spread(number).min(u128::MAX - width);
+            let rejoin = timed(&mut overlay, now.plus_ms(1), registration(1))?;
+            let width = u128::MAX / u128::from((files * 2 / SERVERS_WITH_DATA / COPIES_PER_RANGE).max(1));
+            let after = scattered_id(number).min(u128::MAX - width);
             let range = BlobRange { after: Some(BlobId(after)), through: Some(BlobId(after + width)) };
             // Reports more copies than exist, so that the query sums all of them.
-            let held = CopySum { copies: 2 * STRETCH, sum: 0 };
+            let held = CopySum { copies: 2 * COPIES_PER_RANGE, sum: 0 };
             let begun = Instant::now();
             let agrees = query::agrees(store, Reporter { server_id, epoch }, range, held)?;
             agrees.expect("the server is known");
-            Ok((rows, [written, death, back, begun.elapsed()]))
+            Ok((rows, [written, death, rejoin, begun.elapsed()]))
         });
-        let (rows, [write, death, back, inventory]) = measured.await.expect("the state can be read");
+        let (rows, [write, death, rejoin, inventory]) = measured.await.expect("the state can be read");
         self.rows = self.rows.max(rows);
         self.write.add(write);
         self.death.add(death);
-        self.back.add(back);
+        self.rejoin.add(rejoin);
         self.inventory.add(inventory);
     }
 
@@ -108,9 +108,9 @@ fn timed(overlay: &mut Overlay<'_>, at: ClusterTime, command: Command) -> Result
     let proposal = Proposal::new(command);
     let stamped = Stamped { at, wall: WallTime(0), proposal };
     let begun = Instant::now();
-    let answer = apply(overlay, 0, &stamped)?;
+    let result = apply(overlay, 0, &stamped)?;
     let took = begun.elapsed();
-    answer.expect("it is accepted");
+    result.expect("it is accepted");
     Ok(took)
 }
 
@@ -121,13 +121,13 @@ fn registration(server: u64) -> Command {
 
 fn write(user: UserId, file: u64, received_at: ClusterTime) -> Command {
     let receipt = |at: u64| Receipt {
-        server_id: ServerId((file + at) % HOLDING + 1),
+        server_id: ServerId((file + at) % SERVERS_WITH_DATA + 1),
         epoch: Epoch(1),
         copy_id: CopyId(u128::from(file) << 8 | u128::from(at)),
         received_at,
     };
     let content = NewContent {
-        blob_id: BlobId(spread(file)),
+        blob_id: BlobId(scattered_id(file)),
         size: file,
         sha256: Sha256([file as u8; 32]),
         content_type: "application/octet-stream".to_owned(),
@@ -139,7 +139,7 @@ fn write(user: UserId, file: u64, received_at: ClusterTime) -> Command {
 }
 
 /// An id spread over the whole range, as for large blobs. This is the most expensive distribution.
-pub(crate) fn spread(file: u64) -> u128 {
+pub(crate) fn scattered_id(file: u64) -> u128 {
     u128::from(file + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15_F39C_C060_5CED_C835)
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn path_of(file: u64) -> String {
 }
 
 pub(crate) fn directory_of(file: u64) -> String {
-    format!("/bench/{:06}", file / FILES_IN_A_DIRECTORY)
+    format!("/bench/{:06}", file / FILES_PER_DIRECTORY)
 }
 
 fn hash(password: &str) -> String {

@@ -21,41 +21,41 @@ mod times;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use filled::Filled;
-use node::Node;
+use filled::FilledCluster;
+use node::MeasuredNode;
 use ringmaster::consensus::inspect;
-use sizes::number;
+use sizes::env_number;
 
-const SMALL: u64 = 10_000;
-const FEW: u64 = 4;
-const REHEARSALS: u64 = 2_000;
+const BASELINE_FILES: u64 = 10_000;
+const BASELINE_SERVERS: u64 = 4;
+const DRY_RUNS: u64 = 2_000;
 
 const MEMORY_LIMIT: u64 = 500 << 20;
 /// In files per second.
-const DELETIONS_LIMIT: f64 = 5_000.0;
+const MIN_DELETION_RATE: f64 = 5_000.0;
 const READY_LIMIT: Duration = Duration::from_secs(5);
 /// Rows that a server's failure may change: the server, the ring, the clock, the count of writable servers and the loss
 /// signal.
 const ROWS_LIMIT: usize = 5;
 /// Absolute tolerance when very fast operations are compared with the small cluster.
-const NOISE: u64 = 50;
+const NOISE_MICROS: u64 = 50;
 
 fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    let sizes = [(SMALL, FEW), (number("ENTRIES", 1_000_000), number("SERVERS", 1_000))];
-    runtime.block_on(run(sizes, number("ROUNDS", 10), number("DELETE", 1) > 0))
+    let sizes = [(BASELINE_FILES, BASELINE_SERVERS), (env_number("ENTRIES", 1_000_000), env_number("SERVERS", 1_000))];
+    runtime.block_on(run(sizes, env_number("ROUNDS", 10), env_number("DELETE", 1) > 0))
 }
 
 async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
     let (mut clusters, mut dirs) = (Vec::new(), Vec::new());
     for (files, servers) in sizes {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        clusters.push(Filled::new(dir.path(), files, servers).await);
+        clusters.push(FilledCluster::new(dir.path(), files, servers).await);
         dirs.push(dir);
     }
-    for rehearsal in 0..REHEARSALS {
+    for dry_run in 0..DRY_RUNS {
         for cluster in &mut clusters {
-            cluster.rehearse(rehearsal).await;
+            cluster.dry_run(dry_run).await;
         }
     }
     println!("in ms, the median and the 99th percentile");
@@ -67,11 +67,11 @@ async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
         println!(
             "{:>9} {servers:>7} {:>9.0} {:>11} {:>11} {:>5} {:>11} {:>11}",
             cluster.files,
-            cluster.commits_a_second,
+            cluster.commit_rate,
             cluster.write,
             cluster.death,
             cluster.rows,
-            cluster.back,
+            cluster.rejoin,
             cluster.inventory
         );
         cluster.stop().await;
@@ -82,25 +82,25 @@ async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
             "the death of a server is five rows at most, however much it held",
             small.rows == big.rows && big.rows <= ROWS_LIMIT,
         ),
-        ("a write takes at most twice as long", is_alike(small.write.percentile(50), big.write.percentile(50))),
-        ("a death takes at most twice as long", is_alike(small.death.percentile(50), big.death.percentile(50))),
+        ("a write takes at most twice as long", is_comparable(small.write.percentile(50), big.write.percentile(50))),
+        ("a death takes at most twice as long", is_comparable(small.death.percentile(50), big.death.percentile(50))),
     ];
     drop(clusters);
     // Only the small cluster: `inspect` verifies every row, which takes 15 minutes for a million files.
     let rows = inspect(&dirs[0].path().join("data")).expect("it can be read").rows;
-    println!("{:.2} rows a file", rows as f64 / SMALL as f64);
+    println!("{:.2} rows a file", rows as f64 / BASELINE_FILES as f64);
 
     let mut nodes = Vec::new();
     for (dir, (files, _)) in dirs.into_iter().zip(sizes) {
-        nodes.push(Node::start(dir, files).await);
+        nodes.push(MeasuredNode::start(dir, files).await);
     }
-    let mut at_rest = true;
+    let mut is_idle = true;
     for node in &mut nodes {
-        at_rest &= node.settles().await;
+        is_idle &= node.wait_until_idle().await;
         node.log_in().await;
-        node.make_key().await;
+        node.create_key().await;
         node.round().await; // Warms the caches of both alike.
-        node.forget();
+        node.clear_measurements();
     }
     for _ in 0..rounds {
         for node in &mut nodes {
@@ -118,7 +118,7 @@ async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
             node.entries,
             node.ready.as_millis(),
             node.memory() >> 20,
-            node.bytes() as f64 / node.entries as f64,
+            node.disk_bytes() as f64 / node.entries as f64,
             node.stat,
             node.commit,
         );
@@ -128,10 +128,10 @@ async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
         ("memory under 500 MiB", big.memory() < MEMORY_LIMIT),
         ("restart to ready under 5 s", big.ready < READY_LIMIT),
         ("p99 of /stat at most twice the small one's", big.stat.percentile(99) <= 2 * small.stat.percentile(99)),
-        ("at rest within two minutes after the start", at_rest),
+        ("at rest within two minutes after the start", is_idle),
     ]);
     if deletes {
-        bounds.push(("more than 5,000 files deleted a second", big.delete_all().await > DELETIONS_LIMIT));
+        bounds.push(("more than 5,000 files deleted a second", big.delete_all().await > MIN_DELETION_RATE));
     }
     for (bound, holds) in &bounds {
         println!("{} {bound}", if *holds { "ok    " } else { "BROKEN" });
@@ -140,6 +140,6 @@ async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
 }
 
 /// Whether `big` is at most twice `small`, or within noise of it. Both are in microseconds.
-const fn is_alike(small: u64, big: u64) -> bool {
-    big <= 2 * small || big <= small + NOISE
+const fn is_comparable(small: u64, big: u64) -> bool {
+    big <= 2 * small || big <= small + NOISE_MICROS
 }

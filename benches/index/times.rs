@@ -4,14 +4,14 @@ use std::fmt;
 use std::time::Duration;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Times(Vec<u64>);
+pub(crate) struct Latencies(Vec<u64>);
 
-impl Times {
+impl Latencies {
     pub(crate) fn add(&mut self, time: Duration) {
         self.0.push(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
     }
 
-    pub(crate) fn join(&mut self, other: Self) {
+    pub(crate) fn merge(&mut self, other: Self) {
         self.0.extend(other.0);
     }
 
@@ -32,7 +32,7 @@ impl Times {
 }
 
 /// The median and the 99th percentile, in milliseconds.
-impl fmt::Display for Times {
+impl fmt::Display for Latencies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |percent| self.percentile(percent) as f64 / 1000.0;
         f.pad(&format!("{:.2} {:.2}", ms(50), ms(99)))

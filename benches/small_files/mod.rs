@@ -19,9 +19,9 @@ pub(crate) async fn fill(cluster: &Cluster, files: u64, writers: u64) {
                         return;
                     }
                     let call = format!("{url}/write?path=/{}/{number}", number / 1000);
-                    let answer = http.put(call).bearer_auth(&token).body(number.to_string()).send().await;
-                    let answer = answer.expect("an answer");
-                    assert!(answer.status().is_success(), "{}", answer.status());
+                    let response = http.put(call).bearer_auth(&token).body(number.to_string()).send().await;
+                    let response = response.expect("an answer");
+                    assert!(response.status().is_success(), "{}", response.status());
                 }
             })
         })

@@ -1,7 +1,7 @@
 //! Slow disks for a benchmark: loop devices, and a cgroup that limits its own processes on those devices alone.
 //!
-//! It needs root, `mkfs.ext4` and the kernel's I/O controller. The controller limits reads and writes separately, and grants each
-//! second's operations in slices of 100 ms.
+//! It needs root, `mkfs.ext4` and the kernel's I/O controller. The controller limits reads and writes separately, and
+//! grants each second's operations in slices of 100 ms.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
@@ -17,13 +17,13 @@ const CGROUP_V1: &str = "/sys/fs/cgroup/blkio";
 const CGROUP_V2: &str = "/sys/fs/cgroup";
 
 /// Dropping it removes the disks and the cgroup. The processes must have ended by then.
-pub(crate) struct Disks {
+pub(crate) struct ThrottledDisks {
     pub(crate) mounts: Vec<PathBuf>,
     cgroup: PathBuf,
     images: TempDir,
 }
 
-impl Disks {
+impl ThrottledDisks {
     pub(crate) fn mount(count: usize) -> Self {
         let root = Path::new(if Path::new(CGROUP_V1).exists() { CGROUP_V1 } else { CGROUP_V2 });
         let cgroup = root.join(format!("ringmaster-bench-{}", std::process::id()));
@@ -64,7 +64,7 @@ impl Disks {
     }
 }
 
-impl Drop for Disks {
+impl Drop for ThrottledDisks {
     fn drop(&mut self) {
         for mount in &self.mounts {
             if !Command::new("umount").arg(mount).status().is_ok_and(|status| status.success()) {

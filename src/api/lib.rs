@@ -1,7 +1,7 @@
 //! The APIs of a directory node: HTTP, S3, WebDAV, the web page, and the calls of cluster members.
 //!
-//! Each API parses a request, identifies the caller, calls `ringmaster_directory::service` and encodes the result. It holds
-//! no business rules and never proposes a command itself. Start with [`ROUTERS`], then [`http`].
+//! Each API parses a request, identifies the caller, calls `ringmaster_directory::service` and encodes the result. It
+//! holds no business rules and never proposes a command itself. Start with [`ROUTERS`], then [`http`].
 
 mod dav;
 mod error;
@@ -19,38 +19,43 @@ use std::sync::{Arc, OnceLock};
 use ::http::{Extensions, HeaderMap};
 use axum::Router;
 
-use ringmaster_directory::Routers;
-use ringmaster_directory::node::App;
-use ringmaster_directory::service::caller::{Caller, Connection, Proof};
-use ringmaster_directory::service::shedding::Claim;
+use ringmaster_directory::ApiRouters;
+use ringmaster_directory::node::SharedNode;
+use ringmaster_directory::service::caller::{Caller, CallerCredential, ClientConnection};
+use ringmaster_directory::service::shedding::RequestSlotClaim;
 use ringmaster_domain::{ClientInfo, PolicyHeader};
-use ringmaster_listener::{Lease, Origin};
+use ringmaster_listener::{ClientOrigin, ConnectionLease};
 
 /// The routers that a directory node serves.
-pub const ROUTERS: Routers = Routers { users, s3: s3::router, members: members::router };
+pub const ROUTERS: ApiRouters = ApiRouters { users, s3: s3::router, members: members::router };
 
 /// The router of the users' port.
-fn users(node: App) -> Router {
+fn users(node: SharedNode) -> Router {
     http::router(node.clone()).merge(dav::router(node))
 }
 
 /// Collects the connection details that the listener has attached to a request.
-pub(crate) fn connection(extensions: &Extensions) -> Connection {
-    Connection {
-        lease: extensions.get::<Lease>().cloned(),
-        address: extensions.get::<Origin>().map(|origin| origin.address),
-        in_hand: Arc::new(extensions.get::<Claim>().cloned().map_or_else(OnceLock::new, OnceLock::from)),
+pub(crate) fn connection(extensions: &Extensions) -> ClientConnection {
+    ClientConnection {
+        lease: extensions.get::<ConnectionLease>().cloned(),
+        address: extensions.get::<ClientOrigin>().map(|origin| origin.address),
+        in_flight: Arc::new(extensions.get::<RequestSlotClaim>().cloned().map_or_else(OnceLock::new, OnceLock::from)),
         client: None,
     }
 }
 
 /// The sender of a request to the users' port, with the facts that bucket policies can test.
-pub(crate) fn caller_of(node: &App, proof: Proof, headers: &HeaderMap, extensions: &Extensions) -> Caller {
+pub(crate) fn caller_of(
+    node: &SharedNode,
+    proof: CallerCredential,
+    headers: &HeaderMap,
+    extensions: &Extensions,
+) -> Caller {
     let connection = connection(extensions);
-    let is_secure = extensions.get::<Origin>().and_then(|origin| origin.https).unwrap_or(node.serves_tls);
+    let is_secure = extensions.get::<ClientOrigin>().and_then(|origin| origin.https).unwrap_or(node.serves_tls);
     let mut client = ClientInfo::new(connection.address, is_secure);
     for header in PolicyHeader::ALL {
         headers.get_all(header.name()).iter().for_each(|value| client.add_header(header, value.as_bytes()));
     }
-    Caller::new(node.clone(), proof, Connection { client: Some(Arc::new(client)), ..connection })
+    Caller::new(node.clone(), proof, ClientConnection { client: Some(Arc::new(client)), ..connection })
 }

@@ -14,7 +14,7 @@ const MAX_QUOTED: usize = 120;
 
 /// Bounds the parser's time and memory.
 #[derive(Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct XmlLimits {
     /// Elements, texts and comments.
     pub(crate) nodes: u32,
     /// Attributes of the whole document, including namespace declarations.
@@ -43,7 +43,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, XmlError> {
 }
 
 /// Parses a document. White space before its declaration is tolerated, because templates often have some.
-pub(crate) fn parse(text: &str, limits: Limits) -> Result<Document<'_>, XmlError> {
+pub(crate) fn parse(text: &str, limits: XmlLimits) -> Result<Document<'_>, XmlError> {
     check_tags(text, limits)?;
     // Without document types there are no entities to expand.
     let options = ParsingOptions { allow_dtd: false, nodes_limit: limits.nodes, ..ParsingOptions::default() };
@@ -84,7 +84,7 @@ fn texts<'a>(node: Node<'a, '_>) -> impl Iterator<Item = &'a str> {
 }
 
 /// Checks the depth and the numbers of attributes in linear time. Syntax errors are left to the parser.
-fn check_tags(mut rest: &str, limits: Limits) -> Result<(), XmlError> {
+fn check_tags(mut rest: &str, limits: XmlLimits) -> Result<(), XmlError> {
     // For each open element, the number of attributes in its scope.
     let (mut open, mut total) = (Vec::<usize>::new(), 0);
     while let Some((_, markup)) = rest.split_once('<') {
@@ -135,7 +135,7 @@ fn measure_tag(markup: &str) -> (usize, usize) {
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits { nodes: 100, attributes: 3, attributes_in_scope: 2 };
+    const LIMITS: XmlLimits = XmlLimits { nodes: 100, attributes: 3, attributes_in_scope: 2 };
 
     #[test]
     fn decodes_utf8_and_utf16_with_or_without_a_byte_order_mark() {

@@ -8,27 +8,27 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
-pub use self::sweep::Swept;
-use super::index::Index;
+pub use self::sweep::BackupSweepStats;
+use super::index::BackupIndex;
 use super::sync_dir;
 use ringmaster_domain::BlobId;
 use ringmaster_platform::fs::{self, File, TryLockError};
 
 /// File names in `tmp/`. The other files there are named after blob ids.
-const INDEX: &str = "index";
-const WHOLE: &str = "whole";
+const TEMP_INDEX: &str = "index";
+const TEMP_FILE: &str = "whole";
 
 /// The entries of a backup folder, including after an interrupted backup. A dedicated disk also has `lost+found`.
-const NAMES: [&str; 7] = ["backup.json", "blobs", "indexes", "latest", LOCK, READERS, "tmp"];
+const EXPECTED_NAMES: [&str; 7] = ["backup.json", "blobs", "indexes", "latest", WRITER_LOCK, READERS_LOCK, "tmp"];
 /// The folders are private because they hold all users' files.
-const PRIVATE: u32 = 0o700;
+const PRIVATE_MODE: u32 = 0o700;
 /// Locked by the one process that writes.
-const LOCK: &str = "lock";
+const WRITER_LOCK: &str = "lock";
 /// Readers take a shared lock and a sweep an exclusive one, so that no file vanishes while it is read.
-const READERS: &str = "readers";
+const READERS_LOCK: &str = "readers";
 
 /// A folder with the backups of one cluster.
-pub struct Folder {
+pub struct BackupFolder {
     root: PathBuf,
     /// Held while this process writes, or reads.
     _lock: Option<File>,
@@ -36,13 +36,13 @@ pub struct Folder {
 
 /// Whether the backup folder holds a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fetched {
+pub enum BackupBlobStatus {
     /// A file of the right size exists.
     Already,
     Missing,
 }
 
-impl Folder {
+impl BackupFolder {
     /// Opens a folder for reading, and blocks the removal of old backups if the medium supports locks.
     ///
     /// # Errors
@@ -52,7 +52,7 @@ impl Folder {
         if !fs::is_file(folder.label_path()) || !fs::is_dir(folder.indexes()) {
             bail!("{} is not a backup: it does not contain backup.json and indexes/", root.display());
         }
-        let lock = fs::open_file(&root.join(READERS)).ok();
+        let lock = fs::open_file(&root.join(READERS_LOCK)).ok();
         if let Some(lock) = &lock
             && matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))
         {
@@ -72,14 +72,14 @@ impl Folder {
     /// # Errors
     /// If the folder holds unrelated files, is in use by another backup, or cannot be written.
     pub fn create(root: &Path) -> anyhow::Result<Self> {
-        let cannot = || format!("cannot write to the folder {}", root.display());
+        let context = || format!("cannot write to the folder {}", root.display());
         match fs::read_dir(root) {
             Ok(entries) => {
                 for entry in entries {
-                    let entry = entry.with_context(cannot)?;
+                    let entry = entry.with_context(context)?;
                     let name = entry.file_name();
-                    let of_the_disk = name == "lost+found" && entry.is_dir().unwrap_or(false);
-                    if !of_the_disk && !NAMES.iter().any(|ours| name == *ours) {
+                    let is_lost_and_found = name == "lost+found" && entry.is_dir().unwrap_or(false);
+                    if !is_lost_and_found && !EXPECTED_NAMES.iter().any(|ours| name == *ours) {
                         bail!(
                             "{} contains files that are not backups ({}): specify an empty or new folder",
                             root.display(),
@@ -93,28 +93,31 @@ impl Folder {
                     bail!("{} is a broken symbolic link: remove it, or create its target folder", root.display());
                 }
             }
-            Err(error) => return Err(error).with_context(cannot),
+            Err(error) => return Err(error).with_context(context),
         }
         for dir in [root.to_owned(), root.join("indexes"), root.join("blobs"), root.join("tmp")] {
-            fs::make_folders(&dir, PRIVATE).with_context(cannot)?;
+            fs::make_folders(&dir, PRIVATE_MODE).with_context(context)?;
         }
-        let lock = private(&root.join(LOCK))?;
+        let lock = open_lock_file(&root.join(WRITER_LOCK))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 bail!("another backup is writing to {}: wait until it has finished", root.display())
             }
-            Err(TryLockError::Error(error)) => return Err(error).with_context(cannot),
+            Err(TryLockError::Error(error)) => return Err(error).with_context(context),
         }
-        for entry in fs::read_dir(root.join("tmp")).with_context(cannot)? {
-            let entry = entry.with_context(cannot)?;
+        for entry in fs::read_dir(root.join("tmp")).with_context(context)? {
+            let entry = entry.with_context(context)?;
             let name = entry.file_name();
             // Remove only the files that a backup creates.
-            if name.to_str().is_some_and(|name| name == INDEX || name == WHOLE || BlobId::parse(name).is_some()) {
-                fs::remove_file(entry.path()).with_context(cannot)?;
+            if name
+                .to_str()
+                .is_some_and(|name| name == TEMP_INDEX || name == TEMP_FILE || BlobId::parse(name).is_some())
+            {
+                fs::remove_file(entry.path()).with_context(context)?;
             }
         }
-        private(&root.join(READERS))?;
+        open_lock_file(&root.join(READERS_LOCK))?;
         sync_dir(root)?;
         Ok(Self { root: root.to_owned(), _lock: Some(lock) })
     }
@@ -126,7 +129,7 @@ impl Folder {
 
     /// The temporary path for downloading an index.
     pub fn temporary_index(&self) -> PathBuf {
-        self.temporary(INDEX)
+        self.temporary(TEMP_INDEX)
     }
 
     fn temporary(&self, name: &str) -> PathBuf {
@@ -140,12 +143,12 @@ impl Folder {
 
     /// # Errors
     /// When the folder cannot be read.
-    pub fn look(&self, blob: BlobId, size: u64) -> anyhow::Result<Fetched> {
+    pub fn look(&self, blob: BlobId, size: u64) -> anyhow::Result<BackupBlobStatus> {
         let path = self.blob_path(blob);
         match fs::metadata(&path) {
-            Ok(found) if found.is_file() && found.len() == size => Ok(Fetched::Already),
-            Ok(_) => Ok(Fetched::Missing),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Fetched::Missing),
+            Ok(found) if found.is_file() && found.len() == size => Ok(BackupBlobStatus::Already),
+            Ok(_) => Ok(BackupBlobStatus::Missing),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BackupBlobStatus::Missing),
             Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
         }
     }
@@ -157,13 +160,13 @@ impl Folder {
     pub fn land_blob(&self, temporary: &Path, blob: BlobId) -> anyhow::Result<()> {
         let path = self.blob_path(blob);
         let dir = path.parent().expect("a blob is in a folder");
-        fs::make_folders(dir, PRIVATE)
+        fs::make_folders(dir, PRIVATE_MODE)
             .and_then(|()| fs::rename(temporary, &path))
             .with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Checks that a backup of log entry `applied_index` would be the newest here. Backups are ordered by their entries,
-    /// so an earlier one would be passed over by a restore and removed first by a sweep.
+    /// Checks that a backup of log entry `applied_index` would be the newest here. Backups are ordered by their
+    /// entries, so an earlier one would be passed over by a restore and removed first by a sweep.
     ///
     /// # Errors
     /// When the folder has a backup of a later entry.
@@ -193,15 +196,15 @@ impl Folder {
         let name = index_name(applied_index);
         let path = self.indexes().join(&name);
         if fs::exists(&path) {
-            let new = Index::open(temporary)?;
-            if !Index::open(&path).and_then(|old| old.has_rows_of(&new)).unwrap_or(false) {
+            let new = BackupIndex::open(temporary)?;
+            if !BackupIndex::open(&path).and_then(|old| old.has_rows_of(&new)).unwrap_or(false) {
                 let aside = self.indexes().join(format!("{name}.replaced-{}", new.sha256));
                 fs::rename(&path, &aside).with_context(|| format!("cannot write {}", aside.display()))?;
             }
         }
         fs::rename(temporary, &path).with_context(|| format!("cannot write {}", path.display()))?;
         sync_dir(&self.indexes())?;
-        self.write_whole(&self.root.join("latest"), format!("{name}\n").as_bytes())?;
+        self.write_atomically(&self.root.join("latest"), format!("{name}\n").as_bytes())?;
         Ok(path)
     }
 
@@ -263,18 +266,18 @@ impl Folder {
         let all = self.list()?;
         let found = all.iter().find(|path| log_entry(path) == Some(wanted)).cloned();
         found.with_context(|| {
-            let there = all.iter().filter_map(|path| log_entry(path)).map(|entry| entry.to_string());
-            format!("there is no backup of log entry {wanted}; available: {}", there.collect::<Vec<_>>().join(", "))
+            let available = all.iter().filter_map(|path| log_entry(path)).map(|entry| entry.to_string());
+            format!("there is no backup of log entry {wanted}; available: {}", available.collect::<Vec<_>>().join(", "))
         })
     }
 
     /// The subfolders that hold blobs. Unrelated entries are skipped.
     fn blob_dirs(&self) -> anyhow::Result<Vec<PathBuf>> {
         let blobs = self.blobs();
-        let cannot = || format!("cannot read {}", blobs.display());
+        let context = || format!("cannot read {}", blobs.display());
         let mut found = Vec::new();
-        for entry in fs::read_dir(&blobs).with_context(cannot)? {
-            let entry = entry.with_context(cannot)?;
+        for entry in fs::read_dir(&blobs).with_context(context)? {
+            let entry = entry.with_context(context)?;
             let name = entry.file_name();
             let ours = name.len() == 2 && name.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit);
             if ours && fs::is_dir(entry.path()) {
@@ -284,8 +287,8 @@ impl Folder {
         Ok(found)
     }
 
-    fn write_whole(&self, path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
-        let temporary = self.temporary(WHOLE);
+    fn write_atomically(&self, path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+        let temporary = self.temporary(TEMP_FILE);
         let write = || -> io::Result<()> {
             let mut file = fs::create_private(&temporary)?;
             file.write_all(bytes)?;
@@ -318,7 +321,7 @@ pub(super) fn log_entry(index: &Path) -> Option<u64> {
     index.file_stem()?.to_str()?.parse().ok()
 }
 
-fn private(path: &Path) -> anyhow::Result<File> {
+fn open_lock_file(path: &Path) -> anyhow::Result<File> {
     fs::open_private(path).with_context(|| format!("cannot write {}", path.display()))
 }
 

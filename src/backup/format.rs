@@ -3,9 +3,9 @@
 //! ```text
 //! magic 8 | frame … | end of the file
 //! frame     length 4 | kind 1 | payload | CRC32C of kind and payload, 4
-//! kind 1    the head, JSON; the first frame
+//! kind 1    the header, JSON; the first frame
 //! kind 2    a block: length of the table's name 1 | name | rows, each key length 4, key, value length 4, value
-//! kind 3    the trailer: rows 8 | files 8 | SHA-256 of all bytes before this frame, 32; the last frame
+//! kind 3    the trailer: rows 8 | extents 8 | SHA-256 of all bytes before this frame, 32; the last frame
 //! ```
 //!
 //! Integers are big-endian. Blocks are sorted by table and key, and each holds rows of one table, so that a reader can
@@ -16,10 +16,10 @@ use std::io::{ErrorKind, Read};
 
 use serde::{Deserialize, Serialize};
 
-use ringmaster_domain::restored::BackedUp;
+use ringmaster_domain::restored::BackupExtentFilter;
 use ringmaster_domain::store::Row;
 use ringmaster_domain::{Fault, ReadStore, Schema, Sha256, Table};
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::hashing::Sha256Hasher;
 
 pub(super) const MAGIC: &[u8; 8] = b"RMindex1";
 pub(super) const HEAD: u8 = 1;
@@ -32,11 +32,11 @@ const BLOCK_BYTES: usize = 64 * 1024;
 /// The longest frame that a reader accepts: a full block plus a row of the maximum size.
 const MAX_FRAME_BYTES: usize = 4 << 20;
 /// Rows that are read from the store at once.
-const PAGE: usize = 256;
+const SCAN_PAGE_ROWS: usize = 256;
 
 /// Identifies the cluster and the state that an index captures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct BackupIndexHeader {
     pub format: u32,
     pub cluster_id: String,
     pub cluster_name: String,
@@ -49,7 +49,7 @@ pub struct Head {
     pub release: String,
 }
 
-impl Head {
+impl BackupIndexHeader {
     pub fn new(
         cluster_id: String,
         cluster_name: String,
@@ -72,7 +72,7 @@ impl Head {
 
 /// The totals and digest at the end of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Trailer {
+pub(super) struct BackupIndexTrailer {
     pub(super) rows: u64,
     pub(super) extents: u64,
     pub(super) sha256: Sha256,
@@ -85,10 +85,16 @@ pub(super) struct Trailer {
 /// If the storage or the sink fails.
 pub fn write_index(
     store: &dyn ReadStore,
-    head: &Head,
+    head: &BackupIndexHeader,
     sink: &mut dyn FnMut(Vec<u8>) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
-    let mut writer = Writer { sink, hash: Hasher::new(), rows: 0, extents: 0, backed_up: BackedUp::default() };
+    let mut writer = BackupIndexWriter {
+        sink,
+        hash: Sha256Hasher::new(),
+        rows: 0,
+        extents: 0,
+        backed_up: BackupExtentFilter::default(),
+    };
     writer.put(MAGIC.to_vec())?;
     writer.frame(HEAD, &serde_json::to_vec(head).map_err(|error| Fault(error.to_string()))?)?;
     for table in Table::KNOWN {
@@ -99,15 +105,15 @@ pub fn write_index(
     writer.frame(TRAILER, &trailer)
 }
 
-struct Writer<'a> {
+struct BackupIndexWriter<'a> {
     sink: &'a mut dyn FnMut(Vec<u8>) -> Result<(), Fault>,
-    hash: Hasher,
+    hash: Sha256Hasher,
     rows: u64,
     extents: u64,
-    backed_up: BackedUp,
+    backed_up: BackupExtentFilter,
 }
 
-impl Writer<'_> {
+impl BackupIndexWriter<'_> {
     fn put(&mut self, bytes: Vec<u8>) -> Result<(), Fault> {
         self.hash.update(&bytes);
         (self.sink)(bytes)
@@ -128,7 +134,7 @@ impl Writer<'_> {
         prefix.extend_from_slice(name);
         let (mut block, mut from) = (prefix.clone(), Vec::new());
         loop {
-            let page = store.scan(table, &from, None, PAGE)?;
+            let page = store.scan(table, &from, None, SCAN_PAGE_ROWS)?;
             for (key, value) in &page {
                 if table == Table::Meta && key.starts_with(b"raft.") {
                     continue;
@@ -147,7 +153,7 @@ impl Writer<'_> {
                 }
             }
             match page.last() {
-                Some((last, _)) if page.len() == PAGE => from = [&last[..], &[0]].concat(),
+                Some((last, _)) if page.len() == SCAN_PAGE_ROWS => from = [&last[..], &[0]].concat(),
                 _ => break,
             }
         }
@@ -160,22 +166,22 @@ fn length(bytes: &[u8]) -> [u8; 4] {
 }
 
 /// Reads frames sequentially and hashes the bytes read.
-pub(super) struct Frames<R> {
+pub(super) struct BackupFrameReader<R> {
     from: R,
-    hash: Hasher,
+    hash: Sha256Hasher,
     /// Where the next frame begins.
     pub(super) offset: u64,
 }
 
 /// A frame with a valid CRC.
-pub(super) struct Frame {
+pub(super) struct BackupFrame {
     pub(super) kind: u8,
     pub(super) payload: Vec<u8>,
     /// The digest of all bytes before this frame.
     pub(super) sha256_before: Sha256,
 }
 
-impl<R: Read> Frames<R> {
+impl<R: Read> BackupFrameReader<R> {
     /// # Errors
     /// A description, if the input is not an index.
     pub(super) fn open(mut from: R) -> Result<Self, String> {
@@ -184,14 +190,14 @@ impl<R: Read> Frames<R> {
         if magic != *MAGIC {
             return Err("it does not start with the signature of an index".to_owned());
         }
-        let mut hash = Hasher::new();
+        let mut hash = Sha256Hasher::new();
         hash.update(magic);
         Ok(Self { from, hash, offset: magic.len() as u64 })
     }
 
     /// # Errors
     /// A description, if the frame is truncated or corrupt.
-    pub(super) fn next(&mut self) -> Result<Frame, String> {
+    pub(super) fn next(&mut self) -> Result<BackupFrame, String> {
         let sha256_before = self.hash.clone().finish();
         let (mut size, at) = ([0; 4], self.offset);
         fill(&mut self.from, &mut size)?;
@@ -210,7 +216,7 @@ impl<R: Read> Frames<R> {
         self.hash.update(&crc);
         self.offset += size as u64 + 9;
         let payload = bytes.split_off(1);
-        Ok(Frame { kind: bytes[0], payload, sha256_before })
+        Ok(BackupFrame { kind: bytes[0], payload, sha256_before })
     }
 
     /// # Errors
@@ -231,11 +237,11 @@ fn fill(from: &mut impl Read, bytes: &mut [u8]) -> Result<(), String> {
     })
 }
 
-pub(super) fn read_head(frame: &Frame) -> Result<Head, String> {
+pub(super) fn read_head(frame: &BackupFrame) -> Result<BackupIndexHeader, String> {
     if frame.kind != HEAD {
         return Err("it has no header".to_owned());
     }
-    let head: Head =
+    let head: BackupIndexHeader =
         serde_json::from_slice(&frame.payload).map_err(|error| format!("its header is invalid: {error}"))?;
     if head.format != FORMAT {
         return Err(format!(
@@ -255,7 +261,7 @@ pub(super) fn read_head(frame: &Frame) -> Result<Head, String> {
     Ok(head)
 }
 
-pub(super) fn read_trailer(frame: &Frame) -> Result<Trailer, String> {
+pub(super) fn read_trailer(frame: &BackupFrame) -> Result<BackupIndexTrailer, String> {
     let parts = frame.payload.split_first_chunk::<8>().and_then(|(rows, rest)| {
         let (extents, sha256) = rest.split_first_chunk::<8>()?;
         Some((u64::from_be_bytes(*rows), u64::from_be_bytes(*extents), Sha256(sha256.try_into().ok()?)))
@@ -264,7 +270,7 @@ pub(super) fn read_trailer(frame: &Frame) -> Result<Trailer, String> {
     if sha256 != frame.sha256_before {
         return Err("its SHA-256 does not match".to_owned());
     }
-    Ok(Trailer { rows, extents, sha256 })
+    Ok(BackupIndexTrailer { rows, extents, sha256 })
 }
 
 /// A block's table and rows.

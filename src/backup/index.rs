@@ -14,30 +14,32 @@ use anyhow::Context;
 use parking_lot::Mutex;
 
 use super::damaged;
-use super::format::{BLOCK, Frame, Frames, Head, TRAILER, read_block, read_head, read_trailer};
-use ringmaster_domain::restored::{self, BackedUp, Piece};
+use super::format::{
+    BLOCK, BackupFrame, BackupFrameReader, BackupIndexHeader, TRAILER, read_block, read_head, read_trailer,
+};
+use ringmaster_domain::restored::{self, BackupExtentFilter, BackupRow};
 use ringmaster_domain::rows::{Extent, FileVersion};
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{ContentId, Fault, FileId, ReadStore, Scope, Sha256, Table};
+use ringmaster_domain::{AccessScope, ContentId, Fault, FileId, ReadStore, Sha256, Table};
 use ringmaster_platform::fs::{self, File};
 
 /// 16 MiB of blocks.
-const KEPT: usize = 256;
+const CACHED_BLOCKS: usize = 256;
 
 /// An open index with verified checksums.
-pub struct Index {
+pub struct BackupIndex {
     path: PathBuf,
     file: File,
-    pub head: Head,
+    pub head: BackupIndexHeader,
     pub sha256: Sha256,
     pub rows: u64,
     /// The number of extents whose data belongs to the backup.
     pub extents: u64,
-    blocks: Vec<Block>,
-    kept: Mutex<VecDeque<(usize, Arc<Vec<Row>>)>>,
+    blocks: Vec<BackupBlockLocation>,
+    cache: Mutex<VecDeque<(usize, Arc<Vec<Row>>)>>,
 }
 
-struct Block {
+struct BackupBlockLocation {
     table: Table,
     first: Box<[u8]>,
     /// The file offset of the block's frame.
@@ -45,7 +47,7 @@ struct Block {
     length: usize,
 }
 
-impl Index {
+impl BackupIndex {
     /// # Errors
     /// If the file is unreadable or corrupt. The message names the file and says what to do.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
@@ -62,10 +64,10 @@ impl Index {
     }
 
     fn read(path: &Path, file: File) -> anyhow::Result<Self> {
-        let read = || -> Result<(Head, Sha256, u64, u64, Vec<Block>), String> {
-            let mut frames = Frames::open(BufReader::with_capacity(1 << 20, &file))?;
+        let read = || -> Result<(BackupIndexHeader, Sha256, u64, u64, Vec<BackupBlockLocation>), String> {
+            let mut frames = BackupFrameReader::open(BufReader::with_capacity(1 << 20, &file))?;
             let head = read_head(&frames.next()?)?;
-            let (mut blocks, mut rows): (Vec<Block>, u64) = (Vec::new(), 0);
+            let (mut blocks, mut rows): (Vec<BackupBlockLocation>, u64) = (Vec::new(), 0);
             loop {
                 let offset = frames.offset;
                 let frame = frames.next()?;
@@ -81,14 +83,14 @@ impl Index {
                 rows += found.len() as u64;
                 let length = frame.payload.len();
                 let first = found.into_iter().next().map(|(key, _)| key.into_boxed_slice()).unwrap_or_default();
-                blocks.push(Block { table, first, offset, length });
+                blocks.push(BackupBlockLocation { table, first, offset, length });
             }
         };
-        let (head, sha256, rows, extents, blocks) = read().map_err(|what| damaged(path, what))?;
-        if !blocks.is_sorted_by_key(|block| (place(block.table), &block.first)) {
+        let (head, sha256, rows, extents, blocks) = read().map_err(|detail| damaged(path, detail))?;
+        if !blocks.is_sorted_by_key(|block| (table_order(block.table), &block.first)) {
             return Err(damaged(path, "its rows are not in order"));
         }
-        Ok(Self { path: path.to_owned(), file, head, sha256, rows, extents, blocks, kept: Mutex::default() })
+        Ok(Self { path: path.to_owned(), file, head, sha256, rows, extents, blocks, cache: Mutex::default() })
     }
 
     pub fn path(&self) -> &Path {
@@ -126,7 +128,7 @@ impl Index {
     /// # Errors
     /// As [`Self::each`].
     pub fn each_extent(&self, mut visit: impl FnMut(ContentId, Extent) -> anyhow::Result<()>) -> anyhow::Result<()> {
-        let mut backed_up = BackedUp::default();
+        let mut backed_up = BackupExtentFilter::default();
         for table in [Table::Contents, Table::Extents] {
             self.each(table, |key, value| match backed_up.extent(self, table, key, value)? {
                 Some((content_id, extent)) => visit(content_id, extent),
@@ -145,12 +147,12 @@ impl Index {
         mut visit: impl FnMut(FileId, &FileVersion, bool) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         for table in [Table::Entries, Table::Versions] {
-            self.each(table, |key, value| match restored::piece(table, key, value)? {
-                Piece::Entry(entry) => match entry.file().filter(|file| !file.current.marker) {
+            self.each(table, |key, value| match restored::decode_row(table, key, value)? {
+                BackupRow::Entry(entry) => match entry.file().filter(|file| !file.current.marker) {
                     Some(file) => visit(entry.file_id, &file.current, true),
                     None => Ok(()),
                 },
-                Piece::Version(file, old) if !old.file.marker => visit(file, &old.file, false),
+                BackupRow::Version(file, old) if !old.file.marker => visit(file, &old.file, false),
                 _ => Ok(()),
             })?;
         }
@@ -158,10 +160,10 @@ impl Index {
     }
 
     fn block(&self, position: usize) -> Result<Arc<Vec<Row>>, Fault> {
-        let mut kept = self.kept.lock();
-        if let Some(at) = kept.iter().position(|(known, _)| *known == position) {
-            let found = kept.remove(at).expect("it was found there");
-            kept.push_front(found.clone());
+        let mut cache = self.cache.lock();
+        if let Some(at) = cache.iter().position(|(known, _)| *known == position) {
+            let found = cache.remove(at).expect("it was found there");
+            cache.push_front(found.clone());
             return Ok(found.1);
         }
         let block = &self.blocks[position];
@@ -170,22 +172,24 @@ impl Index {
         let mut bytes = vec![0; block.length];
         let read = self.file.read_exact_at(&mut bytes, block.offset + 5);
         read.map_err(|error| Fault(format!("cannot read {}: {error}", self.path.display())))?;
-        let (_, rows) = read_block(&bytes).map_err(|what| Fault(format!("{}: {what}", self.path.display())))?;
+        let (_, rows) = read_block(&bytes).map_err(|detail| Fault(format!("{}: {detail}", self.path.display())))?;
         let rows = Arc::new(rows);
-        kept.push_front((position, rows.clone()));
-        kept.truncate(KEPT);
+        cache.push_front((position, rows.clone()));
+        cache.truncate(CACHED_BLOCKS);
         Ok(rows)
     }
 
     /// The only block that can contain `key`.
     fn block_for(&self, table: Table, key: &[u8]) -> Option<usize> {
-        let after = self.blocks.partition_point(|block| (place(block.table), &block.first[..]) <= (place(table), key));
+        let after = self
+            .blocks
+            .partition_point(|block| (table_order(block.table), &block.first[..]) <= (table_order(table), key));
         let at = after.checked_sub(1)?;
         (self.blocks[at].table == table).then_some(at)
     }
 }
 
-fn block_of(frame: &Frame) -> Result<(Table, Vec<Row>), String> {
+fn block_of(frame: &BackupFrame) -> Result<(Table, Vec<Row>), String> {
     if frame.kind != BLOCK {
         return Err("it has a block of an unknown type: use a newer release".to_owned());
     }
@@ -194,11 +198,11 @@ fn block_of(frame: &Frame) -> Result<(Table, Vec<Row>), String> {
 }
 
 /// The position of a table in an index's order.
-fn place(table: Table) -> usize {
+fn table_order(table: Table) -> usize {
     Table::KNOWN.iter().position(|known| *known == table).unwrap_or(usize::MAX)
 }
 
-impl ReadStore for Index {
+impl ReadStore for BackupIndex {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         let Some(at) = self.block_for(table, key) else { return Ok(None) };
         let rows = self.block(at)?;
@@ -206,7 +210,7 @@ impl ReadStore for Index {
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
-        let first = self.blocks.partition_point(|block| place(block.table) < place(table));
+        let first = self.blocks.partition_point(|block| table_order(block.table) < table_order(table));
         let mut at = self.block_for(table, from).unwrap_or(first);
         let mut found = Vec::new();
         while self.blocks.get(at).is_some_and(|block| block.table == table) {
@@ -221,7 +225,7 @@ impl ReadStore for Index {
         Ok(found)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         None
     }
 }

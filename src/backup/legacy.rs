@@ -5,10 +5,11 @@ use std::io::{BufWriter, Seek as _, Write as _};
 
 use ringmaster_domain::{Fault, MemoryStore, ReadStore};
 
-use super::format::{Head, write_index};
+use super::format::{BackupIndexHeader, write_index};
 
-/// Writes the converted index to an unnamed temporary file. All rows are in memory until this returns, about 2 KiB per file.
-pub(super) fn convert(old: &dyn ReadStore, head: &Head) -> anyhow::Result<File> {
+/// Writes the converted index to an unnamed temporary file. All rows are in memory until this returns, about 2 KiB per
+/// file.
+pub(super) fn convert(old: &dyn ReadStore, head: &BackupIndexHeader) -> anyhow::Result<File> {
     let mut rows = MemoryStore::new();
     ringmaster_legacy::convert_rows(old, &mut rows)?;
     let mut out = BufWriter::new(tempfile::tempfile()?);

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::index::Index;
-use ringmaster_domain::restored::{Piece, piece};
-use ringmaster_domain::rows::{Content, Draft, FileVersion, Layout};
+use super::index::BackupIndex;
+use ringmaster_domain::restored::{BackupRow, decode_row};
+use ringmaster_domain::rows::{Content, ContentLayout, Draft, FileVersion};
 use ringmaster_domain::{ContentId, FileId, Table, query};
 use ringmaster_types::record::Record as _;
 
 /// The contents on which a tree node holds a reference, once for each. Other contents have none.
 fn children(content: &Content) -> impl Iterator<Item = ContentId> {
-    let slices = if let Layout::Slices(node) = &content.layout { &node.slices[..] } else { &[] };
+    let slices = if let ContentLayout::Slices(node) = &content.layout { &node.slices[..] } else { &[] };
     slices.iter().map(|slice| slice.content_id)
 }
 
@@ -19,12 +19,12 @@ fn children(content: &Content) -> impl Iterator<Item = ContentId> {
 /// # Errors
 /// When the index cannot be read, and those of `visit`.
 pub fn each_node(
-    index: &Index,
-    left_out: &BTreeSet<ContentId>,
+    index: &BackupIndex,
+    excluded: &BTreeSet<ContentId>,
     mut visit: impl FnMut(&[u8], &[u8]) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    index.each(Table::Contents, |key, value| match piece(Table::Contents, key, value)? {
-        Piece::Content(id, node) if node.is_patched() && !node.is_dead() && !left_out.contains(&id) => {
+    index.each(Table::Contents, |key, value| match decode_row(Table::Contents, key, value)? {
+        BackupRow::Content(id, node) if node.is_patched() && !node.is_dead() && !excluded.contains(&id) => {
             visit(key, value)
         }
         _ => Ok(()),
@@ -36,12 +36,12 @@ pub fn each_node(
 /// # Errors
 /// When the index cannot be read.
 pub fn damaged_nodes(
-    index: &Index,
+    index: &BackupIndex,
     is_damaged: impl Fn(ContentId) -> bool,
 ) -> anyhow::Result<BTreeMap<ContentId, ContentId>> {
     let mut nodes = BTreeMap::new();
     each_node(index, &BTreeSet::new(), |key, value| {
-        let Piece::Content(id, node) = piece(Table::Contents, key, value)? else { return Ok(()) };
+        let BackupRow::Content(id, node) = decode_row(Table::Contents, key, value)? else { return Ok(()) };
         let cause = children(&node).find_map(|it| if is_damaged(it) { Some(it) } else { nodes.get(&it).copied() });
         nodes.extend(cause.map(|cause| (id, cause)));
         Ok(())
@@ -49,13 +49,13 @@ pub fn damaged_nodes(
     Ok(nodes)
 }
 
-/// The contents that only dead tree nodes, drafts and skipped versions keep. A restore must leave them out, because nothing
-/// would ever release them. Memory grows with the references that are dropped, not with the index.
+/// The contents that only dead tree nodes, drafts and skipped versions keep. A restore must leave them out, because
+/// nothing would ever release them. Memory grows with the references that are dropped, not with the index.
 ///
 /// # Errors
 /// When the index cannot be read.
 pub fn unused_contents(
-    index: &Index,
+    index: &BackupIndex,
     is_skipped: impl Fn(FileId, &FileVersion) -> bool,
 ) -> anyhow::Result<BTreeSet<ContentId>> {
     let (mut unused, mut refs) = (BTreeSet::new(), BTreeMap::new());

@@ -3,46 +3,46 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 
-use super::index::Index;
+use super::index::BackupIndex;
 use ringmaster_domain::{BlobId, ContentId};
 
 /// Blobs that are compared at once: about 100 MiB.
-const BLOBS_AT_ONCE: u64 = 2_000_000;
+const BLOBS_PER_RANGE: u64 = 2_000_000;
 
 /// The blobs that an index names within one range of ids, and whether a copy of each was seen.
-pub struct Presence {
+pub struct BackupBlobPresence {
     pub range: RangeInclusive<BlobId>,
-    named: HashMap<BlobId, (ContentId, bool)>,
+    referenced: HashMap<BlobId, (ContentId, bool)>,
 }
 
-impl Presence {
+impl BackupBlobPresence {
     /// Ranges that cover all blob ids, in ascending order. Ids are random, so each holds about as many blobs.
-    pub fn ranges(index: &Index) -> Vec<RangeInclusive<BlobId>> {
-        split(index.extents.div_ceil(BLOBS_AT_ONCE))
+    pub fn ranges(index: &BackupIndex) -> Vec<RangeInclusive<BlobId>> {
+        split(index.extents.div_ceil(BLOBS_PER_RANGE))
     }
 
     /// # Errors
     /// When the index cannot be read.
-    pub fn of(index: &Index, range: RangeInclusive<BlobId>) -> anyhow::Result<Self> {
-        let mut named = HashMap::new();
+    pub fn of(index: &BackupIndex, range: RangeInclusive<BlobId>) -> anyhow::Result<Self> {
+        let mut referenced = HashMap::new();
         index.each_extent(|content_id, extent| {
             if range.contains(&extent.blob_id) {
-                named.insert(extent.blob_id, (content_id, false));
+                referenced.insert(extent.blob_id, (content_id, false));
             }
             Ok(())
         })?;
-        Ok(Self { range, named })
+        Ok(Self { range, referenced })
     }
 
     /// Records a copy that a file server holds, and returns whether a file of the index names its blob. A copy that is
     /// not `usable` does not count as present.
-    pub fn see(&mut self, blob: BlobId, usable: bool) -> bool {
-        self.named.get_mut(&blob).map(|(_, seen)| *seen |= usable).is_some()
+    pub fn record_copy(&mut self, blob: BlobId, usable: bool) -> bool {
+        self.referenced.get_mut(&blob).map(|(_, seen)| *seen |= usable).is_some()
     }
 
     /// Adds the contents with a blob of which no copy was seen to `absent`, with `why` as the reason.
     pub fn collect_absent(self, why: &str, absent: &mut BTreeMap<ContentId, String>) {
-        let unseen = self.named.into_values().filter(|(_, seen)| !seen);
+        let unseen = self.referenced.into_values().filter(|(_, seen)| !seen);
         absent.extend(unseen.map(|(content_id, _)| (content_id, why.to_owned())));
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the bytes of lost extents in a backup folder, which may be partly damaged or belong to another cluster.
 //!
-//! Ids and indexes only suggest where to look. Bytes are accepted when they have been read and have the extent's SHA-256.
+//! Ids and indexes only suggest where to look. Bytes are accepted when they have been read and have the extent's
+//! SHA-256.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io::{self, ErrorKind};
@@ -8,16 +9,16 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
-use super::folder::Folder;
-use super::index::Index;
-use super::verify::{Seen, file_sha256};
-use ringmaster_domain::restored::{Piece, piece};
+use super::folder::BackupFolder;
+use super::index::BackupIndex;
+use super::verify::{BackupScanProgress, file_sha256};
+use ringmaster_domain::restored::{BackupRow, decode_row};
 use ringmaster_domain::{BlobId, ContentId, ExtentAt, Sha256, Table, query};
 use ringmaster_platform::fs;
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::hashing::Sha256Hasher;
 
 /// Bytes that are read at once.
-const CHUNK: u64 = 256 * 1024;
+const CHUNK_BYTES: u64 = 256 * 1024;
 
 /// An extent to look for.
 #[derive(Clone, Copy, Debug)]
@@ -47,9 +48,13 @@ pub struct ExtentMatches {
 ///
 /// # Errors
 /// When the folder cannot be listed.
-pub fn find_extents(folder: &Folder, wanted: &[WantedExtent], seen: &Seen) -> anyhow::Result<ExtentMatches> {
+pub fn find_extents(
+    folder: &BackupFolder,
+    wanted: &[WantedExtent],
+    progress: &BackupScanProgress,
+) -> anyhow::Result<ExtentMatches> {
     let matches = ExtentMatches { found: vec![None; wanted.len()], damage: BTreeSet::new() };
-    let mut search = Search { folder, wanted, seen, matches, tried: HashSet::new() };
+    let mut search = BackupExtentSearch { folder, wanted, progress, matches, tried: HashSet::new() };
     for (position, extent) in wanted.iter().enumerate() {
         let blob = (extent.size > 0).then(|| (folder.blob_path(extent.blob_id), 0..extent.size));
         search.check(position, blob.into_iter().collect());
@@ -59,7 +64,7 @@ pub fn find_extents(folder: &Folder, wanted: &[WantedExtent], seen: &Seen) -> an
     for path in indexes.iter().rev() {
         if let Err(error) = search.in_index(path) {
             // The advice after the first clause is about restores.
-            let cause = error.to_string().replace(&format!(": {}", super::ADVICE), "");
+            let cause = error.to_string().replace(&format!(": {}", super::DAMAGE_ADVICE), "");
             search.matches.damage.insert(cause);
             has_unindexed_blobs = true;
         }
@@ -70,16 +75,16 @@ pub fn find_extents(folder: &Folder, wanted: &[WantedExtent], seen: &Seen) -> an
     Ok(search.matches)
 }
 
-struct Search<'a> {
-    folder: &'a Folder,
+struct BackupExtentSearch<'a> {
+    folder: &'a BackupFolder,
     wanted: &'a [WantedExtent],
-    seen: &'a Seen,
+    progress: &'a BackupScanProgress,
     matches: ExtentMatches,
     /// Candidates that failed, which older indexes would suggest again.
     tried: HashSet<(Sha256, BlobRanges)>,
 }
 
-impl Search<'_> {
+impl BackupExtentSearch<'_> {
     /// The positions of the extents that are still missing, grouped by `key`.
     fn missing_by<K: Eq + std::hash::Hash>(&self, key: impl Fn(&WantedExtent) -> K) -> HashMap<K, Vec<usize>> {
         let mut groups: HashMap<K, Vec<usize>> = HashMap::new();
@@ -97,8 +102,8 @@ impl Search<'_> {
         }
         let fault = match digest(&candidate.1) {
             Ok(found) if found == sha256 => {
-                self.seen.files.fetch_add(1, Ordering::Relaxed);
-                self.seen.bytes.fetch_add(size, Ordering::Relaxed);
+                self.progress.files.fetch_add(1, Ordering::Relaxed);
+                self.progress.bytes.fetch_add(size, Ordering::Relaxed);
                 self.matches.found[position] = Some(candidate.1);
                 return;
             }
@@ -117,7 +122,7 @@ impl Search<'_> {
         if by_digest.is_empty() {
             return Ok(());
         }
-        let index = Index::open(path)?;
+        let index = BackupIndex::open(path)?;
         index.each_extent(|_, extent| {
             if let Some(positions) = by_digest.get_mut(&extent.sha256) {
                 positions.retain(|&position| {
@@ -127,14 +132,15 @@ impl Search<'_> {
             }
             Ok(())
         })?;
-        // Another cluster may have cut the same content into other extents. A restore does so too, but keeps the content's id.
+        // Another cluster may have cut the same content into other extents. A restore does so too, but keeps the
+        // content's id.
         let by_id = self.missing_by(|extent| extent.at.content_id);
-        let by_whole = self.missing_by(|extent| extent.content_sha256);
+        let by_content_digest = self.missing_by(|extent| extent.content_sha256);
         index.each(Table::Contents, |key, value| {
-            let Piece::Content(id, content) = piece(Table::Contents, key, value)? else { return Ok(()) };
-            let equal = content.sha256().and_then(|digest| by_whole.get(&Some(digest)));
+            let BackupRow::Content(id, content) = decode_row(Table::Contents, key, value)? else { return Ok(()) };
+            let equal = content.sha256().and_then(|digest| by_content_digest.get(&Some(digest)));
             for &position in by_id.get(&id).into_iter().chain(equal).flatten() {
-                if let Some(ranges) = self.cut(&index, id, &self.wanted[position])? {
+                if let Some(ranges) = self.ranges_for(&index, id, &self.wanted[position])? {
                     self.check(position, ranges);
                 }
             }
@@ -143,7 +149,12 @@ impl Search<'_> {
     }
 
     /// The bytes of a backed-up content at the position of `wanted`, if it is that long.
-    fn cut(&self, index: &Index, id: ContentId, wanted: &WantedExtent) -> anyhow::Result<Option<BlobRanges>> {
+    fn ranges_for(
+        &self,
+        index: &BackupIndex,
+        id: ContentId,
+        wanted: &WantedExtent,
+    ) -> anyhow::Result<Option<BlobRanges>> {
         let (mut from, end) = (wanted.at.offset, wanted.at.offset.saturating_add(wanted.size));
         let mut ranges = Vec::new();
         while from < end {
@@ -176,11 +187,11 @@ impl Search<'_> {
 }
 
 fn digest(ranges: &BlobRanges) -> io::Result<Sha256> {
-    let (mut hasher, mut buffer) = (Hasher::new(), Vec::new());
+    let (mut hasher, mut buffer) = (Sha256Hasher::new(), Vec::new());
     for (path, range) in ranges {
         let file = fs::open_file(path)?;
-        for offset in range.clone().step_by(CHUNK as usize) {
-            buffer.resize(CHUNK.min(range.end - offset) as usize, 0);
+        for offset in range.clone().step_by(CHUNK_BYTES as usize) {
+            buffer.resize(CHUNK_BYTES.min(range.end - offset) as usize, 0);
             file.read_exact_at(&mut buffer, offset)?;
             hasher.update(&buffer);
         }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::format::{Frame, Frames, read_block, read_head, read_trailer};
+use super::format::{BackupFrame, BackupFrameReader, read_block, read_head, read_trailer};
 use super::*;
 use ringmaster_domain::{MemoryStore, ReadStore, Sha256, Store, Table};
 use ringmaster_testkit::fuzz::try_bytes;
@@ -23,8 +23,8 @@ fn store() -> MemoryStore {
     store
 }
 
-fn head() -> Head {
-    Head::new("c".to_owned(), "test".to_owned(), 7, 1, 0)
+fn head() -> BackupIndexHeader {
+    BackupIndexHeader::new("c".to_owned(), "test".to_owned(), 7, 1, 0)
 }
 
 fn bytes() -> Vec<u8> {
@@ -43,11 +43,11 @@ fn all(store: &dyn ReadStore, table: Table) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn an_index_reads_as_the_store_that_it_was_made_of() {
+fn index_matches_its_source_store() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("7.idx");
     fs::write(&path, bytes()).expect("it is written");
-    let (index, store) = (Index::open(&path).expect("it is whole"), store());
+    let (index, store) = (BackupIndex::open(&path).expect("it is whole"), store());
     assert_eq!(index.head, head());
     for table in Table::KNOWN {
         assert_eq!(all(&index, table), all(&store, table), "{table:?}");
@@ -66,7 +66,7 @@ fn an_index_reads_as_the_store_that_it_was_made_of() {
 }
 
 #[test]
-fn a_flipped_bit_or_a_cut_anywhere_is_found() {
+fn detects_any_flipped_bit_or_truncation() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("7.idx");
     let good = bytes();
@@ -76,24 +76,25 @@ fn a_flipped_bit_or_a_cut_anywhere_is_found() {
         let mut bad = good.clone();
         bad[at] ^= 1 << (at % 8);
         fs::write(&path, &bad).expect("it is written");
-        let error = Index::open(&path).err().unwrap_or_else(|| panic!("a bit at {at} went unnoticed")).to_string();
+        let error =
+            BackupIndex::open(&path).err().unwrap_or_else(|| panic!("a bit at {at} went unnoticed")).to_string();
         assert!(error.contains("7.idx") && error.contains("damaged"), "{error}");
         fs::write(&path, &good[..at]).expect("it is written");
-        assert!(Index::open(&path).is_err(), "a cut at {at} went unnoticed");
+        assert!(BackupIndex::open(&path).is_err(), "a cut at {at} went unnoticed");
     }
     fs::write(&path, [&good[..], b"x"].concat()).expect("it is written");
-    assert!(Index::open(&path).is_err(), "what follows went unnoticed");
+    assert!(BackupIndex::open(&path).is_err(), "what follows went unnoticed");
 }
 
 #[test]
-fn a_folder_is_of_one_cluster_and_has_one_writer() {
+fn folder_belongs_to_one_cluster_and_has_one_writer() {
     let dir = tempfile::tempdir().expect("a directory");
-    let folder = Folder::create(dir.path()).expect("it is made");
+    let folder = BackupFolder::create(dir.path()).expect("it is made");
     folder.claim(&head()).expect("it is free");
     folder.claim(&head()).expect("it is ours");
-    let other = Head { cluster_id: "d".to_owned(), ..head() };
+    let other = BackupIndexHeader { cluster_id: "d".to_owned(), ..head() };
     assert!(folder.claim(&other).is_err());
-    assert!(Folder::create(dir.path()).is_err(), "two writers");
+    assert!(BackupFolder::create(dir.path()).is_err(), "two writers");
     assert!(folder.latest().is_err(), "nothing is finished");
     for index in [9, 10] {
         let temporary = folder.temporary_index();
@@ -113,19 +114,19 @@ fn a_folder_with_other_things_in_it_is_left_alone() {
     let dir = tempfile::tempdir().expect("a directory");
     fs::create_dir(dir.path().join("tmp")).expect("it is made");
     fs::write(dir.path().join("tmp/precious"), "x").expect("it is written");
-    let folder = Folder::create(dir.path()).expect("a folder called tmp may be a backup's");
+    let folder = BackupFolder::create(dir.path()).expect("a folder called tmp may be a backup's");
     drop(folder);
     assert!(dir.path().join("tmp/precious").is_file());
     fs::write(dir.path().join("photo.jpg"), "x").expect("it is written");
-    let error = Folder::create(dir.path()).err().expect("it is not empty").to_string();
+    let error = BackupFolder::create(dir.path()).err().expect("it is not empty").to_string();
     assert!(error.contains("photo.jpg") && error.contains("empty or new folder"), "{error}");
 }
 
 #[test]
-fn a_disk_of_its_own_and_stray_files_are_in_nobodys_way() {
+fn tolerates_lost_and_found_and_stray_files() {
     let dir = tempfile::tempdir().expect("a directory");
     fs::create_dir(dir.path().join("lost+found")).expect("it is made");
-    let folder = Folder::create(dir.path()).expect("every new disk has one");
+    let folder = BackupFolder::create(dir.path()).expect("every new disk has one");
     folder.claim(&head()).expect("it is free");
     let blobs = dir.path().join("blobs");
     for dir in ["lost+found", "ab"] {
@@ -145,19 +146,19 @@ fn a_disk_of_its_own_and_stray_files_are_in_nobodys_way() {
 
     fs::remove_dir(dir.path().join("lost+found")).expect("it is empty");
     fs::write(dir.path().join("lost+found"), "x").expect("it is written");
-    assert!(Folder::create(dir.path()).is_err(), "a file of that name is somebody's");
+    assert!(BackupFolder::create(dir.path()).is_err(), "a file of that name is somebody's");
 }
 
 #[test]
-fn what_is_being_read_is_not_swept() {
+fn backup_being_read_is_not_pruned() {
     let dir = tempfile::tempdir().expect("a directory");
-    let folder = Folder::create(dir.path()).expect("it is made");
+    let folder = BackupFolder::create(dir.path()).expect("it is made");
     folder.claim(&head()).expect("it is free");
     let temporary = folder.temporary_index();
     fs::write(&temporary, bytes()).expect("it is written");
     folder.land_index(&temporary, 7).expect("it lands");
-    let reader = Folder::open(dir.path()).expect("it is a backup");
-    let second = Folder::open(dir.path()).expect("readers share");
+    let reader = BackupFolder::open(dir.path()).expect("it is a backup");
+    let second = BackupFolder::open(dir.path()).expect("readers share");
     let error = folder.sweep(1).expect_err("it is read").to_string();
     assert!(error.contains("is reading"), "{error}");
     drop((reader, second));
@@ -169,20 +170,20 @@ fn an_index_of_a_newer_schema_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("7.idx");
     let mut bytes = Vec::new();
-    let newer = Head { schema_version: ringmaster_domain::Schema::NEWEST.0 + 1, ..head() };
+    let newer = BackupIndexHeader { schema_version: ringmaster_domain::Schema::NEWEST.0 + 1, ..head() };
     write_index(&store(), &newer, &mut |piece| {
         bytes.extend(piece);
         Ok(())
     })
     .expect("memory can be read");
     fs::write(&path, bytes).expect("it is written");
-    let error = Index::open(&path).err().expect("it is not understood").to_string();
+    let error = BackupIndex::open(&path).err().expect("it is not understood").to_string();
     assert!(error.contains("use release"), "{error}");
 }
 
 /// The input of a restore is untrusted.
 #[test]
-fn an_index_that_is_bent() {
+fn fuzz_index() {
     let mut store = MemoryStore::new();
     for at in 0_u8..20 {
         store.put(Table::Names, &[at], &vec![at; usize::from(at)]).expect("memory takes all");
@@ -193,7 +194,7 @@ fn an_index_that_is_bent() {
         Ok(())
     })
     .expect("memory can be read");
-    let read = |frame: &Frame| {
+    let read = |frame: &BackupFrame| {
         drop(read_head(frame));
         drop(read_trailer(frame));
         if let Ok((_, rows)) = read_block(&frame.payload) {
@@ -201,13 +202,13 @@ fn an_index_that_is_bent() {
         }
     };
     let mut payloads = Vec::new();
-    let mut frames = Frames::open(&valid[..]).expect("it is an index");
+    let mut frames = BackupFrameReader::open(&valid[..]).expect("it is an index");
     while let Ok(frame) = frames.next() {
         payloads.push((frame.kind, frame.payload));
     }
     assert!(payloads.len() >= 3, "a head, a block and a trailer");
     try_bytes(&[&valid], |bytes| {
-        let Ok(mut frames) = Frames::open(bytes) else { return };
+        let Ok(mut frames) = BackupFrameReader::open(bytes) else { return };
         while let Ok(frame) = frames.next() {
             read(&frame);
         }
@@ -217,15 +218,15 @@ fn an_index_that_is_bent() {
     let payloads: Vec<Vec<u8>> = payloads.into_iter().map(|(_, payload)| payload).collect();
     try_bytes(&payloads, |bytes| {
         for kind in &kinds {
-            read(&Frame { kind: *kind, payload: bytes.to_vec(), sha256_before: Sha256([0; 32]) });
+            read(&BackupFrame { kind: *kind, payload: bytes.to_vec(), sha256_before: Sha256([0; 32]) });
         }
     });
 }
 
 /// Writes a backup of `store` at log entry `entry`.
-fn land(folder: &Folder, store: &MemoryStore, entry: u64) -> anyhow::Result<std::path::PathBuf> {
+fn write_backup(folder: &BackupFolder, store: &MemoryStore, entry: u64) -> anyhow::Result<std::path::PathBuf> {
     let mut bytes = Vec::new();
-    write_index(store, &Head { applied_index: entry, ..head() }, &mut |piece| {
+    write_index(store, &BackupIndexHeader { applied_index: entry, ..head() }, &mut |piece| {
         bytes.extend(piece);
         Ok(())
     })?;
@@ -236,24 +237,24 @@ fn land(folder: &Folder, store: &MemoryStore, entry: u64) -> anyhow::Result<std:
 #[test]
 fn a_cluster_that_was_rolled_back_displaces_no_backup() {
     let dir = tempfile::tempdir().expect("a directory");
-    let folder = Folder::create(dir.path()).expect("it is made");
+    let folder = BackupFolder::create(dir.path()).expect("it is made");
     folder.claim(&head()).expect("it is free");
     let files = || fs::read_dir(dir.path().join("indexes")).expect("it is there").flatten().map(|entry| entry.path());
-    let first = fs::read(land(&folder, &store(), 9).expect("it lands")).expect("it is there");
-    let error = land(&folder, &store(), 8).expect_err("it is older").to_string();
+    let first = fs::read(write_backup(&folder, &store(), 9).expect("it lands")).expect("it is there");
+    let error = write_backup(&folder, &store(), 8).expect_err("it is older").to_string();
     assert!(error.contains("another one"), "{error}");
-    land(&folder, &store(), 9).expect("an idle cluster is backed up again");
+    write_backup(&folder, &store(), 9).expect("an idle cluster is backed up again");
     assert_eq!(files().count(), 1);
-    land(&folder, &MemoryStore::new(), 9).expect("another history has reached the same entry");
+    write_backup(&folder, &MemoryStore::new(), 9).expect("another history has reached the same entry");
     assert!(files().count() == 2 && files().any(|path| fs::read(path).is_ok_and(|bytes| bytes == first)));
 }
 
 #[test]
 fn a_sweep_neither_counts_nor_removes_an_index_that_was_copied() {
     let dir = tempfile::tempdir().expect("a directory");
-    let folder = Folder::create(dir.path()).expect("it is made");
+    let folder = BackupFolder::create(dir.path()).expect("it is made");
     folder.claim(&head()).expect("it is free");
-    let [old, new] = [7, 8].map(|entry| land(&folder, &store(), entry).expect("it lands"));
+    let [old, new] = [7, 8].map(|entry| write_backup(&folder, &store(), entry).expect("it lands"));
     let copies = ["0-yearly.idx", "yearly.idx"].map(|name| old.with_file_name(name));
     for copy in &copies {
         fs::copy(&old, copy).expect("it is copied");
@@ -265,12 +266,12 @@ fn a_sweep_neither_counts_nor_removes_an_index_that_was_copied() {
 #[test]
 fn a_folder_keeps_its_cluster_and_kind_even_without_its_label() {
     let dir = tempfile::tempdir().expect("a directory");
-    let folder = Folder::create(dir.path()).expect("it is made");
+    let folder = BackupFolder::create(dir.path()).expect("it is made");
     folder.claim(&head()).expect("it is free");
-    land(&folder, &store(), 7).expect("it lands");
+    write_backup(&folder, &store(), 7).expect("it lands");
     assert!(folder.claim_index_only(&head()).is_err());
     fs::remove_file(dir.path().join("backup.json")).expect("it is lost");
-    assert!(folder.claim(&Head { cluster_id: "d".to_owned(), ..head() }).is_err());
+    assert!(folder.claim(&BackupIndexHeader { cluster_id: "d".to_owned(), ..head() }).is_err());
     assert!(folder.claim_index_only(&head()).is_err());
     folder.claim(&head()).expect("its own cluster labels it again");
 }

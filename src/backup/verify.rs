@@ -9,23 +9,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde::Serialize;
 
 use super::damaged;
-use super::folder::{Folder, log_entry};
-use super::index::Index;
+use super::folder::{BackupFolder, log_entry};
+use super::index::BackupIndex;
 use super::patched::damaged_nodes;
-use ringmaster_domain::check::Violation;
+use ringmaster_domain::check::InvariantViolation;
 use ringmaster_domain::{BlobId, ContentId, FileId, Sha256, check, query};
 use ringmaster_platform::fs;
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::hashing::Sha256Hasher;
 
 /// Limit on cached ids of verified blobs. Beyond it, a blob that several indexes share is read again.
-const REMEMBERED: usize = 4_000_000;
+const MAX_CACHED_BLOB_IDS: usize = 4_000_000;
 
 /// Maximum number of faults listed individually: a few megabytes. Further faults are only counted.
-pub const MAX_NAMED: usize = 10_000;
+pub const MAX_LISTED_FAULTS: usize = 10_000;
 
 /// A file whose data is missing or corrupt in a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct FileFault {
+pub struct BackupFileFault {
     pub file_id: u64,
     /// `OWNER:/PATH` at the moment of the backup.
     pub path: String,
@@ -33,16 +33,16 @@ pub struct FileFault {
     pub detail: String,
 }
 
-impl FileFault {
+impl BackupFileFault {
     /// # Errors
     /// When the index cannot be read.
-    pub fn new(index: &Index, file_id: FileId, detail: String) -> anyhow::Result<Self> {
+    pub fn new(index: &BackupIndex, file_id: FileId, detail: String) -> anyhow::Result<Self> {
         let path = query::full_path(index, file_id).map_err(|fault| damaged(index.path(), fault.0))?;
         Ok(Self { file_id: file_id.0, path, detail })
     }
 }
 
-impl fmt::Display for FileFault {
+impl fmt::Display for BackupFileFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (file {}): {}", self.path, self.file_id, self.detail)
     }
@@ -50,14 +50,14 @@ impl fmt::Display for FileFault {
 
 /// Progress counters for a scan of an index's files.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct BackupScanProgress {
     pub files: AtomicU64,
     pub bytes: AtomicU64,
 }
 
 /// The result of verifying one index.
 #[derive(Clone, Debug, Serialize)]
-pub struct Verified {
+pub struct BackupVerifyReport {
     pub index: PathBuf,
     pub applied_index: u64,
     /// When the backup was taken, in milliseconds since the Unix epoch by the node's clock.
@@ -72,7 +72,7 @@ pub struct Verified {
     /// The invariant violations that `domain::check` found.
     pub violations: Vec<String>,
     /// The first [`MAX_LISTED_FAULTS`] files with missing or corrupt data.
-    pub faults: Vec<FileFault>,
+    pub faults: Vec<BackupFileFault>,
     /// The total number of affected files and old versions.
     pub damaged_files: u64,
     /// How many of `damaged_files` lack only data that the cluster had written off, which is no fault of the backup.
@@ -84,14 +84,19 @@ pub struct Verified {
 
 /// Caches verified blobs, so that a blob shared by several indexes is read once.
 #[derive(Default)]
-pub struct Named(HashSet<BlobId>);
+pub struct VerifiedBlobIds(HashSet<BlobId>);
 
 /// Reads every blob that an index references, unless the backup is index-only. The result lists missing and damaged
 /// blobs.
 ///
 /// # Errors
 /// If the index itself is corrupt. The message names it and says what to do.
-pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Seen) -> anyhow::Result<Verified> {
+pub fn verify_index(
+    folder: &BackupFolder,
+    index: &BackupIndex,
+    known: &mut VerifiedBlobIds,
+    progress: &BackupScanProgress,
+) -> anyhow::Result<BackupVerifyReport> {
     let path = index.path();
     folder.belongs(&index.head)?;
     if log_entry(path) != Some(index.head.applied_index) {
@@ -100,17 +105,17 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
     let violations = check(index).map_err(|fault| damaged(path, fault.0))?;
     let index_only = folder.is_index_only()?;
     let (mut bytes, mut extents) = (0_u64, 0);
-    let mut missing = MissingData::default();
+    let mut missing = MissingBackupData::default();
     index.each_extent(|content_id, extent| {
         extents += 1;
         bytes = bytes.saturating_add(extent.size);
         let blob = extent.blob_id;
         if index_only || known.0.contains(&blob) {
-            seen.files.fetch_add(1, Ordering::Relaxed);
+            progress.files.fetch_add(1, Ordering::Relaxed);
             return Ok(());
         }
         let file = folder.blob_path(blob);
-        let fault = match sum(&file, seen) {
+        let fault = match hash_file(&file, progress) {
             Ok(found) if found == (extent.size, extent.sha256) => None,
             Ok((size, sha256)) => Some(format!(
                 "{} is damaged: expected {} bytes with SHA-256 {}, found {size} bytes with SHA-256 {sha256}",
@@ -120,15 +125,15 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
             )),
             Err(error) if error.kind() == ErrorKind::NotFound && extent.lost => {
                 missing.written_off.insert(content_id);
-                seen.files.fetch_add(1, Ordering::Relaxed);
+                progress.files.fetch_add(1, Ordering::Relaxed);
                 return Ok(());
             }
             Err(error) if error.kind() == ErrorKind::NotFound => Some(format!("{} is missing", file.display())),
             Err(error) => Some(format!("{} cannot be read: {error}", file.display())),
         };
-        seen.files.fetch_add(1, Ordering::Relaxed);
+        progress.files.fetch_add(1, Ordering::Relaxed);
         match fault {
-            None if known.0.len() < REMEMBERED => drop(known.0.insert(blob)),
+            None if known.0.len() < MAX_CACHED_BLOB_IDS => drop(known.0.insert(blob)),
             None => {}
             Some(detail) => drop(missing.unexpected.insert(content_id, detail)),
         }
@@ -137,9 +142,9 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
     if extents != index.extents {
         return Err(damaged(path, "its extent count does not match the recorded count"));
     }
-    let (faults, files, written_off_files) = missing.name_files(index)?;
-    let told = |violation: Violation| format!("{}: {}", violation.invariant, violation.detail);
-    Ok(Verified {
+    let (faults, files, written_off_files) = missing.list_files(index)?;
+    let describe = |violation: InvariantViolation| format!("{}: {}", violation.invariant, violation.detail);
+    Ok(BackupVerifyReport {
         index: path.to_owned(),
         applied_index: index.head.applied_index,
         taken_at_wall_ms: index.head.taken_at_wall_ms,
@@ -148,7 +153,7 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
         rows: index.rows,
         extents,
         bytes,
-        violations: violations.into_iter().map(told).collect(),
+        violations: violations.into_iter().map(describe).collect(),
         faults,
         damaged_files: files,
         written_off_files,
@@ -158,28 +163,28 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
 
 /// The contents of which a backup lacks bytes.
 #[derive(Debug, Default)]
-pub struct MissingData {
+pub struct MissingBackupData {
     /// Contents that were not written off, each with the reason why its data is missing.
     pub unexpected: BTreeMap<ContentId, String>,
     pub written_off: BTreeSet<ContentId>,
 }
 
-impl MissingData {
+impl MissingBackupData {
     /// As [`list_faults`], with the unexpected faults first. The last number counts the files that lack only
     /// written-off data.
     ///
     /// # Errors
     /// When the index cannot be read.
-    pub fn name_files(&self, index: &Index) -> anyhow::Result<(Vec<FileFault>, u64, u64)> {
+    pub fn list_files(&self, index: &BackupIndex) -> anyhow::Result<(Vec<BackupFileFault>, u64, u64)> {
         const DETAIL: &str = "its data was written off before the backup";
-        let (mut faults, unexpected) = name_faults(index, &self.unexpected)?;
+        let (mut faults, unexpected) = list_faults(index, &self.unexpected)?;
         if self.written_off.is_empty() {
             return Ok((faults, unexpected, 0));
         }
         let all = self.written_off.iter().map(|id| (*id, DETAIL.to_owned())).chain(self.unexpected.clone());
-        let (named, files) = name_faults(index, &all.collect())?;
+        let (named, files) = list_faults(index, &all.collect())?;
         faults.extend(named.into_iter().filter(|fault| fault.detail.ends_with(DETAIL)));
-        faults.truncate(MAX_NAMED);
+        faults.truncate(MAX_LISTED_FAULTS);
         Ok((faults, files, files - unexpected))
     }
 }
@@ -189,7 +194,10 @@ impl MissingData {
 ///
 /// # Errors
 /// When the index cannot be read.
-pub fn name_faults(index: &Index, damaged: &BTreeMap<ContentId, String>) -> anyhow::Result<(Vec<FileFault>, u64)> {
+pub fn list_faults(
+    index: &BackupIndex,
+    damaged: &BTreeMap<ContentId, String>,
+) -> anyhow::Result<(Vec<BackupFileFault>, u64)> {
     let (mut faults, mut files) = (Vec::new(), 0);
     if damaged.is_empty() {
         return Ok((faults, files));
@@ -199,9 +207,9 @@ pub fn name_faults(index: &Index, damaged: &BTreeMap<ContentId, String>) -> anyh
         let cause = nodes.get(&version.content_id).unwrap_or(&version.content_id);
         let Some(detail) = damaged.get(cause) else { return Ok(()) };
         files += 1;
-        if faults.len() < MAX_NAMED {
-            let what = if current { String::new() } else { format!("version {}: ", version.version) };
-            faults.push(FileFault::new(index, file_id, format!("{what}{detail}"))?);
+        if faults.len() < MAX_LISTED_FAULTS {
+            let prefix = if current { String::new() } else { format!("version {}: ", version.version) };
+            faults.push(BackupFileFault::new(index, file_id, format!("{prefix}{detail}"))?);
         }
         Ok(())
     })?;
@@ -213,12 +221,12 @@ pub fn name_faults(index: &Index, damaged: &BTreeMap<ContentId, String>) -> anyh
 /// # Errors
 /// When it cannot be read.
 pub fn file_sha256(path: &Path) -> io::Result<(u64, Sha256)> {
-    sum(path, &Seen::default())
+    hash_file(path, &BackupScanProgress::default())
 }
 
-fn sum(path: &Path, seen: &Seen) -> io::Result<(u64, Sha256)> {
+fn hash_file(path: &Path, progress: &BackupScanProgress) -> io::Result<(u64, Sha256)> {
     let mut file = fs::open_file(path)?;
-    let (mut hash, mut size) = (Hasher::new(), 0);
+    let (mut hash, mut size) = (Sha256Hasher::new(), 0);
     let mut buffer = vec![0; 256 * 1024];
     loop {
         let read = file.read(&mut buffer)?;
@@ -227,6 +235,6 @@ fn sum(path: &Path, seen: &Seen) -> io::Result<(u64, Sha256)> {
         }
         hash.update(&buffer[..read]);
         size += read as u64;
-        seen.bytes.fetch_add(read as u64, Ordering::Relaxed);
+        progress.bytes.fetch_add(read as u64, Ordering::Relaxed);
     }
 }

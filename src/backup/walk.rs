@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use super::index::Index;
+use super::index::BackupIndex;
 use ringmaster_domain::rows::Extent;
 use ringmaster_domain::{BlobId, ContentId, Sha256, Table, restored};
 use ringmaster_platform::task;
 
 /// An extent of an index, with its content's id.
 #[derive(Clone, Debug)]
-pub struct NamedExtent {
+pub struct BackupExtent {
     pub content_id: ContentId,
     pub extent: Extent,
 }
 
 /// A content of an index, with its blobs.
 #[derive(Clone, Debug)]
-pub struct NamedContent {
+pub struct BackupContent {
     pub content_id: ContentId,
     /// The encoded row.
     pub row: Vec<u8>,
@@ -31,17 +31,17 @@ pub struct NamedContent {
 
 /// Reads the extents on a blocking thread, buffering at most `read_ahead`. The last item may be an error. Reading stops
 /// when the receiver is dropped.
-pub fn extents(index: Arc<Index>, ahead: usize) -> mpsc::Receiver<anyhow::Result<NamedExtent>> {
-    walk(ahead, move |give| index.each_extent(|content_id, extent| give(NamedExtent { content_id, extent })))
+pub fn extents(index: Arc<BackupIndex>, read_ahead: usize) -> mpsc::Receiver<anyhow::Result<BackupExtent>> {
+    walk(read_ahead, move |send| index.each_extent(|content_id, extent| send(BackupExtent { content_id, extent })))
 }
 
 /// Streams the contents, as `extents` does for the extents.
-pub fn contents(index: Arc<Index>, ahead: usize) -> mpsc::Receiver<anyhow::Result<NamedContent>> {
-    walk(ahead, move |give| {
+pub fn contents(index: Arc<BackupIndex>, read_ahead: usize) -> mpsc::Receiver<anyhow::Result<BackupContent>> {
+    walk(read_ahead, move |send| {
         index.each(Table::Contents, |key, value| match restored::blobs(&*index, key, value)? {
             Some((content_id, blobs)) => {
                 let (size, sha256) = restored::content(value)?;
-                give(NamedContent { content_id, row: value.to_vec(), size, sha256, blobs })
+                send(BackupContent { content_id, row: value.to_vec(), size, sha256, blobs })
             }
             None => Ok(()),
         })
@@ -49,13 +49,13 @@ pub fn contents(index: Arc<Index>, ahead: usize) -> mpsc::Receiver<anyhow::Resul
 }
 
 fn walk<T: Send + 'static>(
-    ahead: usize,
+    read_ahead: usize,
     walk: impl FnOnce(&dyn Fn(T) -> anyhow::Result<()>) -> anyhow::Result<()> + Send + 'static,
 ) -> mpsc::Receiver<anyhow::Result<T>> {
-    let (sender, receiver) = mpsc::channel(ahead);
+    let (sender, receiver) = mpsc::channel(read_ahead);
     task::spawn_blocking(move || {
-        let give = |found| sender.blocking_send(Ok(found)).map_err(|_| anyhow::anyhow!("the reader has stopped"));
-        if let Err(error) = walk(&give) {
+        let send = |found| sender.blocking_send(Ok(found)).map_err(|_| anyhow::anyhow!("the reader has stopped"));
+        if let Err(error) = walk(&send) {
             // The receiver may be gone.
             let _ = sender.blocking_send(Err(error));
         }

@@ -8,13 +8,13 @@ use super::output::Output;
 
 /// Counts the uploaded files that a download would not restore as they were.
 #[derive(Debug, Default)]
-pub(super) struct Dropped {
+pub(super) struct DroppedAttributes {
     keeps_modes: bool,
     modes: AtomicU64,
     times: AtomicU64,
 }
 
-impl Dropped {
+impl DroppedAttributes {
     pub(super) fn new(keeps_modes: bool) -> Self {
         Self { keeps_modes, ..Self::default() }
     }
@@ -27,13 +27,13 @@ impl Dropped {
     }
 
     pub(super) fn report(&self, out: &Output) {
-        for (count, what) in [
+        for (count, message) in [
             (&self.modes, "file modes are not stored without --preserve; executable or private files"),
             (&self.times, "times before 1970 are not stored, so downloads get the time of the upload; files affected"),
         ] {
             let count = count.load(Ordering::Relaxed);
             if count > 0 && out.shows_progress() {
-                Output::note(format_args!("note: {what}: {count}"));
+                Output::note(format_args!("note: {message}: {count}"));
             }
         }
     }

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use url::Url;
 
-use super::destination::{self, Named, Standing};
+use super::destination::{self, LocalNameOrigin, LocalTargetState};
 use super::error::CliError;
-use super::replacement::{Access, Replacement, sync_folder};
+use super::replacement::{FileReplacement, ReplacementPermissions, sync_folder};
 use ringmaster_client::KnownCluster;
 use ringmaster_platform::local;
 
@@ -18,16 +18,17 @@ pub(super) const VERSION: u32 = 2;
 
 /// The content of the credentials file.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Saved(Vec<Login>);
+struct SavedLogins(Vec<SavedLogin>);
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Login {
+pub(super) struct SavedLogin {
     #[serde(default = "first_version")]
     pub(super) version: u32,
     /// The profile name. A named login is used only when that name is selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) profile: Option<String>,
-    /// The URLs that were given at the login. Any other node must prove its membership of `cluster` to receive the token.
+    /// The URLs that were given at the login. Any other node must prove its membership of `cluster` to receive the
+    /// token.
     pub(super) urls: Vec<Url>,
     pub(super) username: String,
     pub(super) token: String,
@@ -44,7 +45,7 @@ const fn first_version() -> u32 {
     1
 }
 
-impl Login {
+impl SavedLogin {
     /// Whether each of `urls` was given at the login or is a verified member.
     pub(super) fn is_for(&self, urls: &[Url]) -> bool {
         urls.iter().all(|url| self.urls.contains(url) || self.has_verified(url))
@@ -70,8 +71,8 @@ impl Login {
         self.cluster.as_ref().is_some_and(|cluster| cluster.has_verified(url))
     }
 
-    /// A profile is replaced by one of the same name. A default login is replaced by one at the same URLs, or by one of the same
-    /// user at other verified members of its cluster.
+    /// A profile is replaced by one of the same name. A default login is replaced by one at the same URLs, or by one of
+    /// the same user at other verified members of its cluster.
     fn is_replaced_by(&self, other: &Self) -> bool {
         let same_urls = self.was_given(&other.urls) && other.was_given(&self.urls);
         let same_account = self.username == other.username
@@ -81,7 +82,7 @@ impl Login {
     }
 }
 
-impl std::fmt::Debug for Login {
+impl std::fmt::Debug for SavedLogin {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Login").field("username", &self.username).finish_non_exhaustive()
     }
@@ -97,7 +98,7 @@ impl CredentialsFile {
     ///
     /// # Errors
     /// When neither `XDG_CONFIG_HOME` nor `HOME` is set.
-    pub(super) fn of_user() -> Result<Self, CliError> {
+    pub(super) fn for_user() -> Result<Self, CliError> {
         let directory = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let config = directory("XDG_CONFIG_HOME")
             .filter(|path| path.is_absolute())
@@ -114,13 +115,13 @@ impl CredentialsFile {
     }
 
     /// Returns all logins, oldest first.
-    pub(super) fn all(&self) -> Result<Vec<Login>, CliError> {
+    pub(super) fn all(&self) -> Result<Vec<SavedLogin>, CliError> {
         Ok(self.read()?.0)
     }
 
-    /// The default login for `urls`: the one that was given these URLs and the fewest others, or else the newest one that was
-    /// made at a verified member and has them as verified members.
-    pub(super) fn find(&self, urls: &[Url]) -> Result<Option<Login>, CliError> {
+    /// The default login for `urls`: the one that was given these URLs and the fewest others, or else the newest one
+    /// that was made at a verified member and has them as verified members.
+    pub(super) fn find(&self, urls: &[Url]) -> Result<Option<SavedLogin>, CliError> {
         let logins = self.read()?.0.into_iter().rev().filter(|login| login.is_default_for(urls));
         Ok(logins.min_by_key(|login| if login.was_given(urls) { login.urls.len() } else { usize::MAX }))
     }
@@ -135,12 +136,12 @@ impl CredentialsFile {
     }
 
     /// Returns the login with this profile name.
-    pub(super) fn profile(&self, name: &str) -> Result<Option<Login>, CliError> {
+    pub(super) fn profile(&self, name: &str) -> Result<Option<SavedLogin>, CliError> {
         Ok(self.read()?.0.into_iter().find(|login| login.profile.as_deref() == Some(name)))
     }
 
     /// Saves a login, replacing those that it supersedes.
-    pub(super) fn save(&self, login: Login) -> Result<(), CliError> {
+    pub(super) fn save(&self, login: SavedLogin) -> Result<(), CliError> {
         self.change(|saved| {
             saved.0.retain(|known| !known.is_replaced_by(&login));
             saved.0.push(login);
@@ -153,7 +154,7 @@ impl CredentialsFile {
     }
 
     /// Checks that a login can be saved. Call it before logging in, so that the new token is not lost.
-    pub(super) fn must_be_usable(&self) -> Result<(), CliError> {
+    pub(super) fn check_usable(&self) -> Result<(), CliError> {
         let _lock = self.lock()?;
         self.read()?;
         let (unused, _) = self.replacement()?;
@@ -161,7 +162,7 @@ impl CredentialsFile {
         Ok(())
     }
 
-    fn change(&self, change: impl FnOnce(&mut Saved)) -> Result<(), CliError> {
+    fn change(&self, change: impl FnOnce(&mut SavedLogins)) -> Result<(), CliError> {
         // Without the lock, concurrent read-modify-write cycles could lose a login.
         let _lock = self.lock()?;
         let mut saved = self.read()?;
@@ -174,26 +175,26 @@ impl CredentialsFile {
         let directory = self.path.parent().expect("the path ends in two names of our own");
         local::make_folders(directory, 0o700).map_err(|error| self.error("cannot create the directory for", &error))?;
         let path = directory.join("lock");
-        let cannot = |error| CliError::local(format_args!("cannot lock {}", path.display()), &error);
-        let lock = local::open_private(&path).map_err(cannot)?;
+        let io_error = |error| CliError::local(format_args!("cannot lock {}", path.display()), &error);
+        let lock = local::open_private(&path).map_err(io_error)?;
         match lock.lock() {
             // Some network file systems do not support locks. Continue without one, because concurrent logins are rare.
-            Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(cannot(error)),
+            Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(io_error(error)),
             _ => Ok(lock),
         }
     }
 
-    fn read(&self) -> Result<Saved, CliError> {
+    fn read(&self) -> Result<SavedLogins, CliError> {
         let mut text = String::new();
         match local::open_file(&self.path).and_then(|mut file| file.read_to_string(&mut text)) {
             Ok(_) => {}
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Saved::default()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(SavedLogins::default()),
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                 return Err(self.error("cannot save a login in", &error).hint("remove it, then log in again"));
             }
             Err(error) => return Err(self.error("cannot read", &error)),
         }
-        let saved: Saved = serde_json::from_str(&text).map_err(|error| {
+        let saved: SavedLogins = serde_json::from_str(&text).map_err(|error| {
             CliError::refused(format!("{} is damaged ({error})", self.path.display()))
                 .hint("delete it, then log in again with: ringmaster login USERNAME")
         })?;
@@ -205,32 +206,36 @@ impl CredentialsFile {
     }
 
     /// Writes the whole file anew and renames it into place, so that no reader sees half of it.
-    fn write(&self, saved: &Saved) -> Result<(), CliError> {
+    fn write(&self, saved: &SavedLogins) -> Result<(), CliError> {
         let (replacement, file) = self.replacement()?;
-        let cannot = |error| self.error("cannot write", &error);
-        let mut text = serde_json::to_vec_pretty(saved).map_err(|error| cannot(error.into()))?;
+        let io_error = |error| self.error("cannot write", &error);
+        let mut text = serde_json::to_vec_pretty(saved).map_err(|error| io_error(error.into()))?;
         text.push(b'\n');
-        (&file).write_all(&text).map_err(cannot)?;
-        replacement.dress(&file)?;
-        file.sync_all().map_err(cannot)?;
+        (&file).write_all(&text).map_err(io_error)?;
+        replacement.apply_permissions(&file)?;
+        file.sync_all().map_err(io_error)?;
         let folder = replacement.folder();
-        replacement.land()?;
+        replacement.commit()?;
         sync_folder(&folder)
     }
 
     /// Creates the private temporary file that will replace the credentials file, preserving its owner. A symbolic link
     /// is followed and left in place, because some users store their settings elsewhere.
-    fn replacement(&self) -> Result<(Replacement, fs::File), CliError> {
-        match destination::look(&self.path, Named::ByUser)? {
-            Standing::Nothing => Replacement::new(self.path.clone(), None, Access::Private),
-            Standing::File(real, old) => Replacement::new(real, Some(&old), Access::Private),
-            Standing::Stream(kind) => Err(CliError::refused(format!("{} is {kind}, not a file", self.path.display()))
-                .hint("remove it, then log in again")),
+    fn replacement(&self) -> Result<(FileReplacement, fs::File), CliError> {
+        match destination::inspect(&self.path, LocalNameOrigin::User)? {
+            LocalTargetState::Absent => FileReplacement::new(self.path.clone(), None, ReplacementPermissions::Private),
+            LocalTargetState::File(real, old) => {
+                FileReplacement::new(real, Some(&old), ReplacementPermissions::Private)
+            }
+            LocalTargetState::Stream(kind) => {
+                Err(CliError::refused(format!("{} is {kind}, not a file", self.path.display()))
+                    .hint("remove it, then log in again"))
+            }
         }
     }
 
-    fn error(&self, what: &str, error: &io::Error) -> CliError {
-        CliError::local(format_args!("{what} {}", self.path.display()), error)
+    fn error(&self, action: &str, error: &io::Error) -> CliError {
+        CliError::local(format_args!("{action} {}", self.path.display()), error)
     }
 }
 
@@ -246,8 +251,8 @@ mod tests {
         list.iter().map(|text| text.parse().expect("a url")).collect()
     }
 
-    fn login(profile: Option<&str>, at: &[&str], token: &str) -> Login {
-        Login {
+    fn login(profile: Option<&str>, at: &[&str], token: &str) -> SavedLogin {
+        SavedLogin {
             version: VERSION,
             profile: profile.map(str::to_owned),
             urls: urls(at),
@@ -260,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_is_kept_for_its_owner_alone() {
+    fn saves_logins_with_private_mode() {
         let home = tempfile::tempdir().expect("a directory");
         let path = home.path().join("ringmaster").join("credentials.json");
         let file = CredentialsFile::at(path.clone());
@@ -278,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_goes_only_where_the_login_named() {
+    fn login_matches_only_its_urls() {
         let home = tempfile::tempdir().expect("a directory");
         let file = CredentialsFile::at(home.path().join("ringmaster").join("credentials.json"));
         file.save(login(None, &["http://a:1", "http://b:1"], "both")).expect("saved");
@@ -294,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_with_a_name_counts_under_that_alone() {
+    fn profile_is_used_only_by_name() {
         let home = tempfile::tempdir().expect("a directory");
         let file = CredentialsFile::at(home.path().join("ringmaster").join("credentials.json"));
         file.save(login(Some("work"), &["http://a:1"], "one")).expect("saved");
@@ -315,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_of_form_1_gains_members_and_a_newer_form_is_refused() {
+    fn upgrades_format_1_and_rejects_newer_formats() {
         let home = tempfile::tempdir().expect("a directory");
         let path = home.path().join("credentials.json");
         let first = r#"[{"urls": ["http://a:1/"], "username": "ann", "token": "one", "expires_at": "2027"}]"#;
@@ -336,7 +341,7 @@ mod tests {
         let home = tempfile::tempdir().expect("a directory");
         let file = CredentialsFile::at(home.path().join("credentials.json"));
         let members = [("http://a:1", true), ("http://b:1", true), ("http://other:1", false)];
-        let at = |url, token| Login { cluster: Some(cluster("aa", &members)), ..login(None, &[url], token) };
+        let at = |url, token| SavedLogin { cluster: Some(cluster("aa", &members)), ..login(None, &[url], token) };
         let token_at_a = || file.find(&urls(&["http://a:1"])).expect("read").expect("found").token;
         file.save(at("http://a:1", "old")).expect("saved");
         file.save(at("http://other:1", "claimed")).expect("saved");
@@ -349,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_an_error_that_says_what_to_do() {
+    fn damaged_file_error_has_a_hint() {
         let home = tempfile::tempdir().expect("a directory");
         let path = home.path().join("credentials.json");
         fs::write(&path, "{").expect("written");

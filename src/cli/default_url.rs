@@ -1,14 +1,14 @@
 //! Chooses the cluster for a command that names none with `--url`, `RINGMASTER_URL` or a profile.
 //!
-//! The order is the last login, then a local `serve`. The cluster of `scripts/cluster` is the declared default of `--url`,
-//! and scripts rely on that, so it comes first whenever the command can use it.
+//! The order is the last login, then a local `serve`. The cluster of `scripts/cluster` is the declared default of
+//! `--url`, and scripts rely on that, so it comes first whenever the command can use it.
 
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use url::{Host, Url};
 
-use super::credentials::Login;
+use super::credentials::SavedLogin;
 
 /// The local cluster of `scripts/cluster`.
 pub(super) const LOCAL_CLUSTER: &str = "http://127.0.0.1:3041,http://127.0.0.1:3042,http://127.0.0.1:3043";
@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How the command authenticates.
 #[derive(Clone, Copy)]
-pub(super) enum Credential<'a> {
+pub(super) enum CommandCredential<'a> {
     SavedLogin,
     /// The value of `RINGMASTER_TOKEN`.
     Token(&'a str),
@@ -28,23 +28,27 @@ pub(super) enum Credential<'a> {
 }
 
 /// The URLs to use, or `None` if there is no candidate. `logins` are the saved ones, oldest first.
-pub(super) fn choose(credential: Credential<'_>, logins: &[Login], listens: impl Fn(&Url) -> bool) -> Option<Vec<Url>> {
+pub(super) fn choose(
+    credential: CommandCredential<'_>,
+    logins: &[SavedLogin],
+    listens: impl Fn(&Url) -> bool,
+) -> Option<Vec<Url>> {
     let running = |list: &str| Some(parse(list)).filter(|urls| urls.iter().any(&listens));
     let mut unnamed = logins.iter().filter(|login| login.profile.is_none());
     let last = unnamed.clone().next_back().map(|login| login.urls.clone());
     match credential {
-        Credential::SavedLogin => {
+        CommandCredential::SavedLogin => {
             let has_local_login = unnamed.any(|login| login.is_default_for(&parse(LOCAL_CLUSTER)));
             // This applies even while the local cluster is down: a script that is meant for it must not change another
             // cluster.
             has_local_login.then(|| parse(LOCAL_CLUSTER)).or(last)
         }
         // An unknown token does not identify its cluster, so it is not sent to the cluster of the last login.
-        Credential::Token(token) => match logins.iter().find(|login| login.token == token) {
+        CommandCredential::Token(token) => match logins.iter().find(|login| login.token == token) {
             Some(login) => Some(login.urls.clone()),
             None => running(LOCAL_CLUSTER).or_else(|| running(LOCAL_SERVE)),
         },
-        Credential::Anonymous => {
+        CommandCredential::Anonymous => {
             let may_run = |url: &Url| loopback_address(url).is_none() || listens(url);
             running(LOCAL_CLUSTER)
                 .or_else(|| last.filter(|urls| urls.iter().any(may_run)))
@@ -55,9 +59,10 @@ pub(super) fn choose(credential: Credential<'_>, logins: &[Login], listens: impl
 
 /// Returns the tokens to forget after a login without a URL went to `chosen`. Such a login skips the local cluster only
 /// if that is stopped, and a saved login for it would otherwise still take precedence over the new one.
-pub(super) fn superseded<'a>(chosen: &[Url], logins: &'a [Login]) -> Vec<&'a str> {
+pub(super) fn superseded<'a>(chosen: &[Url], logins: &'a [SavedLogin]) -> Vec<&'a str> {
     let local = parse(LOCAL_CLUSTER);
-    let is_superseded = |login: &&Login| !chosen.iter().any(|url| local.contains(url)) && login.is_default_for(&local);
+    let is_superseded =
+        |login: &&SavedLogin| !chosen.iter().any(|url| local.contains(url)) && login.is_default_for(&local);
     logins.iter().filter(is_superseded).map(|login| login.token.as_str()).collect()
 }
 
@@ -91,42 +96,44 @@ mod tests {
 
     const REMOTE: &str = "https://files.example:7400";
 
-    fn login(urls: &str, token: &str) -> Login {
+    fn login(urls: &str, token: &str) -> SavedLogin {
         let stored = serde_json::json!({"urls": parse(urls), "username": "ann", "token": token, "expires_at": "2027"});
         serde_json::from_value(stored).expect("a login")
     }
 
     #[track_caller]
-    fn expect(credential: Credential<'_>, logins: &[Login], open_ports: &[u16], expected: Option<&str>) {
+    fn expect(credential: CommandCredential<'_>, logins: &[SavedLogin], open_ports: &[u16], expected: Option<&str>) {
         let listens = |url: &Url| url.port().is_some_and(|port| open_ports.contains(&port));
         assert_eq!(choose(credential, logins, listens), expected.map(parse));
     }
 
     #[test]
     fn the_last_login_comes_before_a_local_serve() {
-        let profile = Login { profile: Some("work".to_owned()), ..login("https://work.example", "c") };
+        let profile = SavedLogin { profile: Some("work".to_owned()), ..login("https://work.example", "c") };
         let logins = [login(LOCAL_SERVE, "a"), login(REMOTE, "b"), profile];
-        for credential in [Credential::SavedLogin, Credential::Anonymous] {
+        for credential in [CommandCredential::SavedLogin, CommandCredential::Anonymous] {
             expect(credential, &logins, &[7400], Some(REMOTE));
             expect(credential, &[], &[], None);
         }
-        expect(Credential::Anonymous, &[], &[7400], Some(LOCAL_SERVE));
-        expect(Credential::Anonymous, &[login(LOCAL_CLUSTER, "stopped")], &[7400], Some(LOCAL_SERVE));
+        expect(CommandCredential::Anonymous, &[], &[7400], Some(LOCAL_SERVE));
+        expect(CommandCredential::Anonymous, &[login(LOCAL_CLUSTER, "stopped")], &[7400], Some(LOCAL_SERVE));
     }
 
     #[test]
     fn commands_that_worked_at_the_declared_default_stay_there() {
         let logins = [login(LOCAL_CLUSTER, "a"), login(REMOTE, "b")];
-        for credential in [Credential::SavedLogin, Credential::Token("other"), Credential::Anonymous] {
+        for credential in
+            [CommandCredential::SavedLogin, CommandCredential::Token("other"), CommandCredential::Anonymous]
+        {
             expect(credential, &logins, &[3043, 7400], Some(LOCAL_CLUSTER));
         }
-        expect(Credential::SavedLogin, &logins[..1], &[7400], Some(LOCAL_CLUSTER));
-        expect(Credential::SavedLogin, &logins, &[], Some(LOCAL_CLUSTER));
-        expect(Credential::SavedLogin, &logins[1..], &[3041], Some(REMOTE));
+        expect(CommandCredential::SavedLogin, &logins[..1], &[7400], Some(LOCAL_CLUSTER));
+        expect(CommandCredential::SavedLogin, &logins, &[], Some(LOCAL_CLUSTER));
+        expect(CommandCredential::SavedLogin, &logins[1..], &[3041], Some(REMOTE));
     }
 
     #[test]
-    fn a_login_past_the_stopped_local_cluster_replaces_the_login_to_it() {
+    fn new_login_supersedes_login_to_stopped_local_cluster() {
         let logins = [login(LOCAL_CLUSTER, "a"), login(REMOTE, "b")];
         assert_eq!(superseded(&parse(LOCAL_SERVE), &logins), ["a"]);
         assert!(superseded(&parse(LOCAL_CLUSTER), &logins).is_empty());
@@ -142,8 +149,8 @@ mod tests {
     #[test]
     fn a_token_never_goes_to_the_cluster_of_another_login() {
         let logins = [login(REMOTE, "a"), login("https://other.example", "b")];
-        expect(Credential::Token("a"), &logins, &[3041, 7400], Some(REMOTE));
-        expect(Credential::Token("unknown"), &logins, &[], None);
-        expect(Credential::Token("unknown"), &logins, &[7400], Some(LOCAL_SERVE));
+        expect(CommandCredential::Token("a"), &logins, &[3041, 7400], Some(REMOTE));
+        expect(CommandCredential::Token("unknown"), &logins, &[], None);
+        expect(CommandCredential::Token("unknown"), &logins, &[7400], Some(LOCAL_SERVE));
     }
 }

@@ -5,12 +5,12 @@ use std::io;
 
 use serde::ser::{Serialize, SerializeStruct as _, Serializer};
 
-use ringmaster_client::{ClientError, ErrorKind};
+use ringmaster_client::{ClientError, ClientErrorKind};
 use ringmaster_protocol::problem::Code;
 
 /// The exit code of a failed command. A command with several errors exits with the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Exit {
+pub(super) enum CliExitCode {
     /// The cluster or the local system refused the operation. A retry would fail the same way.
     Refused,
     Usage,
@@ -20,7 +20,7 @@ pub(super) enum Exit {
     Terminated,
 }
 
-impl Exit {
+impl CliExitCode {
     pub(super) const fn code(self) -> u8 {
         match self {
             Self::Refused => 1,
@@ -35,7 +35,7 @@ impl Exit {
 
 #[derive(Debug)]
 pub(super) struct CliError {
-    pub(super) exit: Exit,
+    pub(super) exit: CliExitCode,
     message: String,
     hints: Vec<String>,
     code: Option<&'static str>,
@@ -49,25 +49,25 @@ impl CliError {
             .hint("install the full program, or build it without --no-default-features")
     }
 
-    pub(super) fn new(exit: Exit, message: impl Into<String>) -> Self {
+    pub(super) fn new(exit: CliExitCode, message: impl Into<String>) -> Self {
         Self { exit, message: message.into(), hints: Vec::new(), code: None }
     }
 
     pub(super) fn usage(message: impl Into<String>) -> Self {
-        Self::new(Exit::Usage, message)
+        Self::new(CliExitCode::Usage, message)
     }
 
     pub(super) fn refused(message: impl Into<String>) -> Self {
-        Self::new(Exit::Refused, message)
+        Self::new(CliExitCode::Refused, message)
     }
 
     pub(super) fn unavailable(message: impl Into<String>) -> Self {
-        Self::new(Exit::Unavailable, message)
+        Self::new(CliExitCode::Unavailable, message)
     }
 
-    pub(super) fn local(what: impl fmt::Display, error: &io::Error) -> Self {
-        let refused = Self::refused(format!("{what}: {error}"));
-        match hint_of(error.kind()) {
+    pub(super) fn local(subject: impl fmt::Display, error: &io::Error) -> Self {
+        let refused = Self::refused(format!("{subject}: {error}"));
+        match io_hint(error.kind()) {
             Some(hint) => refused.hint(hint),
             None => refused,
         }
@@ -88,8 +88,8 @@ impl CliError {
 
     /// Prefixes the message with the argument that the error is about.
     #[must_use]
-    pub(super) fn about(mut self, what: impl fmt::Display) -> Self {
-        self.message = format!("{what}: {}", self.message);
+    pub(super) fn about(mut self, subject: impl fmt::Display) -> Self {
+        self.message = format!("{subject}: {}", self.message);
         self
     }
 
@@ -115,12 +115,12 @@ impl fmt::Display for CliError {
 impl Serialize for CliError {
     /// Serializes `error`, the `code` if a node returned one, `hints`, and the resulting `exit` code.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut shown = serializer.serialize_struct("error", 4)?;
-        shown.serialize_field("error", &self.message)?;
-        shown.serialize_field("code", &self.code)?;
-        shown.serialize_field("hints", &self.hints)?;
-        shown.serialize_field("exit", &self.exit.code())?;
-        shown.end()
+        let mut fields = serializer.serialize_struct("error", 4)?;
+        fields.serialize_field("error", &self.message)?;
+        fields.serialize_field("code", &self.code)?;
+        fields.serialize_field("hints", &self.hints)?;
+        fields.serialize_field("exit", &self.exit.code())?;
+        fields.end()
     }
 }
 
@@ -133,9 +133,9 @@ impl From<anyhow::Error> for CliError {
 impl From<ClientError> for CliError {
     fn from(error: ClientError) -> Self {
         let exit = match error.kind() {
-            ErrorKind::Refused(_) | ErrorKind::Local(_) => Exit::Refused,
-            ErrorKind::Unavailable | ErrorKind::OutcomeUnknown { .. } => Exit::Unavailable,
-            ErrorKind::Usage => Exit::Usage,
+            ClientErrorKind::Refused(_) | ClientErrorKind::Local(_) => CliExitCode::Refused,
+            ClientErrorKind::Unavailable | ClientErrorKind::OutcomeUnknown { .. } => CliExitCode::Unavailable,
+            ClientErrorKind::Usage => CliExitCode::Usage,
         };
         let hints = hint_for(&error).into_iter().collect();
         Self { exit, message: error.to_string(), hints, code: error.code().map(Code::as_str) }
@@ -151,7 +151,7 @@ pub(super) fn if_not_found(hint: &'static str) -> impl Fn(ClientError) -> CliErr
 }
 
 /// Returns a hint for local I/O errors whose message does not suggest a remedy.
-const fn hint_of(kind: io::ErrorKind) -> Option<&'static str> {
+const fn io_hint(kind: io::ErrorKind) -> Option<&'static str> {
     match kind {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             Some("free up space on that disk, or choose another one")
@@ -165,13 +165,15 @@ const fn hint_of(kind: io::ErrorKind) -> Option<&'static str> {
 
 fn hint_for(error: &ClientError) -> Option<String> {
     let hint = match error.kind() {
-        ErrorKind::Unavailable => "check that the cluster is running, and that --url or RINGMASTER_URL points to it",
-        ErrorKind::OutcomeUnknown { .. } => {
+        ClientErrorKind::Unavailable => {
+            "check that the cluster is running, and that --url or RINGMASTER_URL points to it"
+        }
+        ClientErrorKind::OutcomeUnknown { .. } => {
             "check whether the change was applied (ringmaster stat, ls or locks) before you retry"
         }
-        ErrorKind::Local(kind) => hint_of(*kind)?,
-        ErrorKind::Usage => return None,
-        ErrorKind::Refused(problem) => match error.code()? {
+        ClientErrorKind::Local(kind) => io_hint(*kind)?,
+        ClientErrorKind::Usage => return None,
+        ClientErrorKind::Refused(problem) => match error.code()? {
             Code::Unauthenticated => "log in with: ringmaster login USERNAME",
             Code::Locked => {
                 "pass the lock's token with --lock-token, or wait until the lock expires (ringmaster stat \

@@ -1,7 +1,7 @@
 //! The list of commands in `ringmaster --help`.
 //!
-//! clap has no headings for subcommands, so a template replaces its list. The commands stay visible, because manual pages
-//! and completions omit hidden ones.
+//! clap has no headings for subcommands, so a template replaces its list. The commands stay visible, because manual
+//! pages and completions omit hidden ones.
 
 use std::fmt::Write as _;
 

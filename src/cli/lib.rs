@@ -1,13 +1,12 @@
 //! The `ringmaster` command. Each subcommand is a file in `commands`; `session` holds what they share.
 //!
-//! Standard output carries only the requested result. Errors go to standard error as `error:` and `hint:` lines. Only the
-//! `server` feature, used by the commands that run a server or open its data, depends on server crates. Start with [`main`].
+//! Standard output carries only the requested result. Errors go to standard error as `error:` and `hint:` lines. Only
+//! the `server` feature, used by the commands that run a server or open its data, depends on server crates. Start with
+//! [`main`].
 
 #![cfg_attr(not(feature = "server"), allow(dead_code, reason = "the server commands use the rest"))]
 
 mod attributes;
-mod bars;
-mod below;
 mod commands;
 mod credentials;
 mod default_url;
@@ -17,17 +16,19 @@ mod error;
 mod help;
 mod listening;
 mod lost;
+mod name_folding;
 mod output;
 mod password;
 mod paths;
 mod preserve;
 mod progress;
+mod progress_bars;
 mod range;
 mod readability;
 mod remote;
+mod remote_walk;
 mod replacement;
 mod session;
-mod spelling;
 #[cfg(target_os = "linux")]
 mod systemd;
 mod table;
@@ -41,15 +42,16 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use commands::Command;
-use error::{CliError, Exit};
+use commands::CliCommand;
+use error::{CliError, CliExitCode};
 use output::Output;
-use session::{Global, Session};
+use session::{CliSession, GlobalArgs};
 
 /// How long a server's last tasks may take to end.
-const END_TIMEOUT: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The default `--timeout` of `status` and `doctor`: longer than an election, but they report an outage and do not wait it out.
+/// The default `--timeout` of `status` and `doctor`: longer than an election, but they report an outage and do not wait
+/// it out.
 const DIAGNOSTIC_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum threads for blocking work. More concurrent disk operations gain nothing, and the allocator retains memory
@@ -83,9 +85,9 @@ fn version_text(features: &[(&str, bool)]) -> String {
 )]
 struct Cli {
     #[command(flatten)]
-    global: Global,
+    global: GlobalArgs,
     #[command(subcommand)]
-    command: Command,
+    command: CliCommand,
 }
 
 /// Parses the process's arguments and runs the command.
@@ -99,39 +101,39 @@ pub fn main() -> ExitCode {
     if cli.command.is_diagnostic() && !cli.global.timeout_named {
         cli.global.timeout = DIAGNOSTIC_TIMEOUT;
     }
-    if let Command::Mount(args) = &mut cli.command {
+    if let CliCommand::Mount(args) = &mut cli.command {
         args.apply_options(&mut cli.global);
     }
     let json = cli.global.json;
     let runtime =
         match tokio::runtime::Builder::new_multi_thread().max_blocking_threads(BLOCKING_THREADS).enable_all().build() {
             Ok(runtime) => runtime,
-            Err(error) => return failed(json, &CliError::local("cannot start", &error)),
+            Err(error) => return report_failure(json, &CliError::local("cannot start", &error)),
         };
     let is_server = cli.command.is_server();
     let result = runtime.block_on(run(cli));
     if is_server {
         // Remaining tasks hold the databases open. RocksDB must finish closing before the process exits, or it locks a
         // mutex that C++ has already destroyed, and aborts.
-        runtime.shutdown_timeout(END_TIMEOUT);
+        runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     } else {
         // A read of standard input cannot be cancelled, so do not wait for it.
         runtime.shutdown_background();
     }
     match result {
         Ok(code) => ExitCode::from(code),
-        Err(error) => failed(json, &error),
+        Err(error) => report_failure(json, &error),
     }
 }
 
 /// Returns the exit code of a command that ran to its end.
 async fn run(cli: Cli) -> Result<u8, CliError> {
-    let session = Session::new(cli.global)?;
+    let session = CliSession::new(cli.global)?;
     if cli.command.is_server() {
         return cli.command.run(&session).await.map(|()| session.exit_code());
     }
     // Install the handlers before the command creates anything that needs cleanup.
-    let mut signals = Signals::hear();
+    let mut signals = TerminationSignals::install();
     let mut running = Box::pin(cli.command.run(&session));
     let exit = loop {
         tokio::select! {
@@ -140,44 +142,44 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
                 session.save_members().await;
                 return result.map(|()| session.exit_code());
             }
-            exit = signals.next() => if exit != Exit::Interrupted || !session.hears_interrupts() { break exit },
+            exit = signals.next() => if exit != CliExitCode::Interrupted || !session.handles_interrupts() { break exit },
         }
     };
     // Dropping the command's future removes its temporary files.
     drop(running);
     password::restore_terminal();
-    session.take_leave().await;
+    session.run_cleanup().await;
     Err(CliError::new(exit, "interrupted: the last request may have taken effect"))
 }
 
 /// The SIGINT and SIGTERM streams. A field is `None` if its handler could not be installed.
-struct Signals {
+struct TerminationSignals {
     interrupt: Option<Signal>,
     terminate: Option<Signal>,
 }
 
-impl Signals {
-    fn hear() -> Self {
+impl TerminationSignals {
+    fn install() -> Self {
         Self { interrupt: signal(SignalKind::interrupt()).ok(), terminate: signal(SignalKind::terminate()).ok() }
     }
 
-    async fn next(&mut self) -> Exit {
+    async fn next(&mut self) -> CliExitCode {
         tokio::select! {
-            () = one(&mut self.interrupt) => Exit::Interrupted,
-            () = one(&mut self.terminate) => Exit::Terminated,
+            () = wait_for(&mut self.interrupt) => CliExitCode::Interrupted,
+            () = wait_for(&mut self.terminate) => CliExitCode::Terminated,
         }
     }
 }
 
 /// Waits for a signal. Never returns if its handler is not installed.
-async fn one(signal: &mut Option<Signal>) {
+async fn wait_for(signal: &mut Option<Signal>) {
     match signal {
         Some(signal) => drop(signal.recv().await),
         None => std::future::pending().await,
     }
 }
 
-fn failed(json: bool, error: &CliError) -> ExitCode {
+fn report_failure(json: bool, error: &CliError) -> ExitCode {
     Output::error(json, error);
     ExitCode::from(error.exit.code())
 }

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use tokio::net::TcpSocket;
 
-/// Binds a socket without listening on it. This fails if another socket listens there, and does not disturb a server that
-/// is starting.
+/// Binds a socket without listening on it. This fails if another socket listens there, and does not disturb a server
+/// that is starting.
 pub(super) fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     // Connections of an earlier process may linger on the port.

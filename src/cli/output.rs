@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::error::CliError;
-use ringmaster_protocol::shown::{shown_json, shown_lines};
+use ringmaster_protocol::escape::{escape_json, escape_lines};
 
 #[derive(Debug)]
 pub(super) struct Output {
@@ -31,20 +31,20 @@ impl Output {
     }
 
     /// Prints a result: as JSON with `--json`, and otherwise formatted by `human`.
-    pub(super) fn answer<T: Serialize>(&self, answer: &T, human: impl FnOnce(&T) -> String) {
+    pub(super) fn result<T: Serialize>(&self, result: &T, human: impl FnOnce(&T) -> String) {
         if self.json {
-            let json = serde_json::to_string(answer).expect("the wire types have string keys only");
-            self.line(shown_json(&json));
+            let json = serde_json::to_string(result).expect("the wire types have string keys only");
+            self.line(escape_json(&json));
         } else {
             // Escape control characters: the text may contain names that other users chose.
-            self.write(&shown_lines(&human(answer)));
+            self.write(&escape_lines(&human(result)));
         }
     }
 
     /// Like `result`, for a successful change. `--quiet` suppresses the text form.
-    pub(super) fn done<T: Serialize>(&self, answer: &T, human: impl FnOnce(&T) -> String) {
+    pub(super) fn success<T: Serialize>(&self, result: &T, human: impl FnOnce(&T) -> String) {
         if self.json || !self.quiet {
-            self.answer(answer, human);
+            self.result(result, human);
         }
     }
 
@@ -61,7 +61,7 @@ impl Output {
     /// Prints a line for the user to standard error.
     pub(super) fn note(text: impl fmt::Display) {
         // There is nowhere left to report that standard error is gone.
-        let _ = writeln!(io::stderr(), "{}", shown_lines(&text.to_string()));
+        let _ = writeln!(io::stderr(), "{}", escape_lines(&text.to_string()));
     }
 
     /// Prints an error to standard error, as text or as one line of JSON.

@@ -34,7 +34,7 @@ pub(super) struct PasswordArgs {
 
 impl PasswordArgs {
     /// With `confirm`, a terminal prompt asks twice, as a new password needs.
-    pub(super) async fn password(self, twice: bool) -> Result<String, CliError> {
+    pub(super) async fn password(self, confirm: bool) -> Result<String, CliError> {
         if let Some(password) = self.password {
             return Ok(password);
         }
@@ -44,7 +44,9 @@ impl PasswordArgs {
             return Ok(password);
         }
         let reading =
-            spawn_blocking(move || if self.password_stdin { first_line(io::stdin().lock()) } else { ask(twice) });
+            spawn_blocking(
+                move || if self.password_stdin { first_line(io::stdin().lock()) } else { prompt_password(confirm) },
+            );
         reading.await.expect("reading a password does not panic, and nobody aborts it")
     }
 
@@ -53,15 +55,15 @@ impl PasswordArgs {
         if let Ok(password) = std::env::var(OLD_PASSWORD_VARIABLE) {
             return Ok(password);
         }
-        let reading = spawn_blocking(|| ask_as("Current password", false, "set RINGMASTER_OLD_PASSWORD"));
+        let reading = spawn_blocking(|| prompt_with_label("Current password", false, "set RINGMASTER_OLD_PASSWORD"));
         reading.await.expect("reading a password does not panic, and nobody aborts it")
     }
 }
 
 /// Prompts for a new password that is not for an account. The environment is ignored, because its variables hold
 /// account passwords.
-pub(super) async fn new_password(what: &'static str) -> Result<String, CliError> {
-    let reading = spawn_blocking(move || ask_as(what, true, "use --password=PASSWORD"));
+pub(super) async fn new_password(label: &'static str) -> Result<String, CliError> {
+    let reading = spawn_blocking(move || prompt_with_label(label, true, "use --password=PASSWORD"));
     reading.await.expect("reading a password does not panic, and nobody aborts it")
 }
 
@@ -92,50 +94,50 @@ fn first_line(reader: impl Read) -> Result<String, CliError> {
     if password.is_empty() { Err(CliError::usage("the password is empty")) } else { Ok(password.to_owned()) }
 }
 
-fn ask(twice: bool) -> Result<String, CliError> {
-    ask_as("Password", twice, "use --password-stdin, or set RINGMASTER_PASSWORD")
+fn prompt_password(confirm: bool) -> Result<String, CliError> {
+    prompt_with_label("Password", confirm, "use --password-stdin, or set RINGMASTER_PASSWORD")
 }
 
 /// `hint` explains how to supply the password without a terminal.
-fn ask_as(what: &str, twice: bool, otherwise: &'static str) -> Result<String, CliError> {
-    let no_terminal = |_| CliError::usage("cannot prompt for the password without a terminal").hint(otherwise);
+fn prompt_with_label(label: &str, confirm: bool, hint: &'static str) -> Result<String, CliError> {
+    let no_terminal = |_| CliError::usage("cannot prompt for the password without a terminal").hint(hint);
     let mut terminal = File::options().read(true).write(true).open("/dev/tty").map_err(no_terminal)?;
-    let silence = Silence::new();
+    let echo_guard = EchoOffGuard::new();
     let mut prompt = |text: &str| -> Result<String, CliError> {
-        let warning = if silence.is_some() { "" } else { " (input is visible)" };
+        let warning = if echo_guard.is_some() { "" } else { " (input is visible)" };
         write!(terminal, "{text}{warning}: ").map_err(|error| CliError::local("cannot write the prompt", &error))?;
         let password = first_line(&terminal);
-        if silence.is_some() {
+        if echo_guard.is_some() {
             // The user's newline was not echoed either.
             let _ = writeln!(terminal);
         }
         password
     };
-    let password = prompt(what)?;
-    if twice && prompt("Repeat the password")? != password {
+    let password = prompt(label)?;
+    if confirm && prompt("Repeat the password")? != password {
         return Err(CliError::usage("the passwords do not match"));
     }
     Ok(password)
 }
 
 /// Turns off the echo of the terminal until it is dropped.
-struct Silence;
+struct EchoOffGuard;
 
 /// Whether echo is turned off. It is global because an interrupt leaves the prompt's thread blocked, so its guard is
 /// never dropped.
-static SILENT: AtomicBool = AtomicBool::new(false);
+static ECHO_OFF: AtomicBool = AtomicBool::new(false);
 
-impl Silence {
+impl EchoOffGuard {
     /// Returns `None` if the echo cannot be turned off.
     fn new() -> Option<Self> {
-        SILENT.store(true, Ordering::SeqCst);
-        let silent = set_echo(false).is_ok();
-        SILENT.store(silent, Ordering::SeqCst);
-        silent.then_some(Self)
+        ECHO_OFF.store(true, Ordering::SeqCst);
+        let is_off = set_echo(false).is_ok();
+        ECHO_OFF.store(is_off, Ordering::SeqCst);
+        is_off.then_some(Self)
     }
 }
 
-impl Drop for Silence {
+impl Drop for EchoOffGuard {
     fn drop(&mut self) {
         restore_terminal();
     }
@@ -143,7 +145,7 @@ impl Drop for Silence {
 
 /// Turns echo back on if a prompt has turned it off.
 pub(super) fn restore_terminal() {
-    if SILENT.swap(false, Ordering::SeqCst) {
+    if ECHO_OFF.swap(false, Ordering::SeqCst) {
         drop(set_echo(true));
     }
 }

@@ -9,61 +9,61 @@ use parking_lot::Mutex;
 
 use super::output::Output;
 use super::table::human_size;
-use ringmaster_backup::Seen;
+use ringmaster_backup::BackupScanProgress;
 
 /// This gives a few hundred lines per hour: few enough for a log, and enough for a user to see progress.
-const PAUSE: Duration = Duration::from_secs(10);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(super) struct Progress {
+pub(super) struct ProgressReporter {
     silent: bool,
-    stage: Mutex<Option<Stage>>,
+    stage: Mutex<Option<ProgressStage>>,
 }
 
-struct Stage {
-    what: String,
+struct ProgressStage {
+    label: String,
     /// Total number of files, or 0 if unknown.
     files: u64,
-    seen: Arc<Seen>,
+    counters: Arc<BackupScanProgress>,
 }
 
-impl Progress {
+impl ProgressReporter {
     pub(super) fn new(out: &Output) -> Arc<Self> {
         Arc::new(Self { silent: !out.shows_progress(), stage: Mutex::new(None) })
     }
 
     /// Starts a stage. The caller updates the returned counters.
-    pub(super) fn begin(&self, what: impl Into<String>, files: u64) -> Arc<Seen> {
-        let seen = Arc::<Seen>::default();
-        let stage = Stage { what: what.into(), files, seen: seen.clone() };
+    pub(super) fn begin(&self, label: impl Into<String>, files: u64) -> Arc<BackupScanProgress> {
+        let counters = Arc::<BackupScanProgress>::default();
+        let stage = ProgressStage { label: label.into(), files, counters: counters.clone() };
         *self.stage.lock() = Some(stage);
-        seen
+        counters
     }
 
     /// Runs `work`, printing its progress periodically.
-    pub(super) async fn beside<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(super) async fn report_during<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
-        let mut said = String::new();
+        let mut last_message = String::new();
         loop {
-            if let Ok(done) = tokio::time::timeout(PAUSE, &mut work).await {
+            if let Ok(done) = tokio::time::timeout(REPORT_INTERVAL, &mut work).await {
                 return done;
             }
-            let now = self.sentence();
-            if !self.silent && now != said {
-                Output::note(&now);
-                said = now;
+            let message = self.describe();
+            if !self.silent && message != last_message {
+                Output::note(&message);
+                last_message = message;
             }
         }
     }
 
-    fn sentence(&self) -> String {
+    fn describe(&self) -> String {
         match &*self.stage.lock() {
             None => "waiting for the cluster".to_owned(),
-            Some(Stage { what, files, seen }) => {
-                let (done, bytes) = (seen.files.load(Ordering::Relaxed), seen.bytes.load(Ordering::Relaxed));
+            Some(ProgressStage { label, files, counters }) => {
+                let (done, bytes) = (counters.files.load(Ordering::Relaxed), counters.bytes.load(Ordering::Relaxed));
                 match (files, done) {
-                    (0, 0) => what.clone(),
-                    (0, _) => format!("{what}: {done} files, {}", human_size(bytes)),
-                    _ => format!("{what}: {done} of {files} files, {}", human_size(bytes)),
+                    (0, 0) => label.clone(),
+                    (0, _) => format!("{label}: {done} files, {}", human_size(bytes)),
+                    _ => format!("{label}: {done} of {files} files, {}", human_size(bytes)),
                 }
             }
         }

@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::CliError;
-use ringmaster_client::Directory;
-use ringmaster_protocol::api::Stat;
+use ringmaster_client::DirectoryClient;
+use ringmaster_protocol::api::EntryInfo;
 use ringmaster_protocol::problem::Code;
 
 /// Lives for one command, and stops querying once the cluster reports that all files are readable.
@@ -14,7 +14,7 @@ pub(super) struct ReadabilityCheck {
 }
 
 impl ReadabilityCheck {
-    pub(super) async fn is_readable(&self, directory: &Directory, stat: &Stat) -> Result<bool, CliError> {
+    pub(super) async fn is_readable(&self, directory: &DirectoryClient, stat: &EntryInfo) -> Result<bool, CliError> {
         if self.is_unnecessary.load(Ordering::Relaxed) {
             return Ok(true);
         }

@@ -6,11 +6,11 @@ use std::str::FromStr;
 
 use crate::error::CliError;
 use ringmaster_domain::{FilePath, WallTime};
-use ringmaster_protocol::api::{FileName, Stat, parse_time};
+use ringmaster_protocol::api::{EntryInfo, FileSelector, parse_time};
 
 /// A path in one user's tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct RemotePath {
     /// The tree's owner, or `None` for the caller.
     pub(super) owner: Option<String>,
     pub(super) path: FilePath,
@@ -18,34 +18,34 @@ pub(super) struct Place {
 
 /// A file or a directory as the user wrote it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Remote {
+pub(super) enum RemoteArg {
     Id(u64),
-    Place {
-        place: Place,
+    Path {
+        place: RemotePath,
         /// Whether the argument ended in a slash, which denotes a directory.
         slash: bool,
     },
 }
 
-impl Remote {
+impl RemoteArg {
     /// Parses an argument that clap cannot check, because its meaning depends on the other arguments.
     pub(super) fn argument(text: &str) -> Result<Self, CliError> {
-        text.parse().map_err(|why| CliError::usage(format!("invalid remote path {text:?}: {why}")))
+        text.parse().map_err(|reason| CliError::usage(format!("invalid remote path {text:?}: {reason}")))
     }
 
-    pub(super) fn name(&self) -> FileName {
+    pub(super) fn name(&self) -> FileSelector {
         match self {
-            Self::Id(file_id) => FileName { file_id: Some(*file_id), ..FileName::default() },
-            Self::Place { place, .. } => place.name(),
+            Self::Id(file_id) => FileSelector { file_id: Some(*file_id), ..FileSelector::default() },
+            Self::Path { place, .. } => place.name(),
         }
     }
 
     pub(super) const fn means_directory(&self) -> bool {
-        matches!(self, Self::Place { slash: true, .. })
+        matches!(self, Self::Path { slash: true, .. })
     }
 }
 
-impl FromStr for Remote {
+impl FromStr for RemoteArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -65,30 +65,30 @@ impl FromStr for Remote {
         let slash = path.ends_with('/');
         let trimmed = if path.len() > 1 { path.strip_suffix('/').unwrap_or(path) } else { path };
         let path = FilePath::parse(trimmed).map_err(|error| error.to_string())?;
-        Ok(Self::Place { place: Place { owner, path }, slash })
+        Ok(Self::Path { place: RemotePath { owner, path }, slash })
     }
 }
 
-impl fmt::Display for Remote {
+impl fmt::Display for RemoteArg {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Id(file_id) => write!(f, "id:{file_id}"),
-            Self::Place { place, .. } => place.fmt(f),
+            Self::Path { place, .. } => place.fmt(f),
         }
     }
 }
 
-impl Place {
+impl RemotePath {
     /// Returns the path that a node reported for an entry. Fails on an invalid path, so that such an entry is never
     /// written to the local disk.
-    pub(super) fn of(stat: &Stat) -> Result<Self, CliError> {
+    pub(super) fn from_stat(stat: &EntryInfo) -> Result<Self, CliError> {
         let path = FilePath::parse(&stat.path)
             .map_err(|error| CliError::refused(format!("the server returned an invalid path ({error})")))?;
         Ok(Self { owner: Some(stat.owner.clone()), path })
     }
 
-    pub(super) fn name(&self) -> FileName {
-        FileName { path: Some(self.path.to_string()), owner: self.owner.clone(), file_id: None }
+    pub(super) fn name(&self) -> FileSelector {
+        FileSelector { path: Some(self.path.to_string()), owner: self.owner.clone(), file_id: None }
     }
 
     /// Appends path components, validating each.
@@ -107,12 +107,12 @@ impl Place {
     }
 
     /// Returns the last component, or `None` for a root.
-    pub(super) fn last(&self) -> Option<&str> {
-        self.path.split_last().map(|(_, last)| last)
+    pub(super) fn file_name(&self) -> Option<&str> {
+        self.path.split_last().map(|(_, file_name)| file_name)
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for RemotePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(owner) = &self.owner {
             write!(f, "{owner}:")?;
@@ -122,12 +122,12 @@ impl fmt::Display for Place {
 }
 
 /// The modification time that the uploader sent, or else the time of the upload, in RFC 3339.
-pub(super) fn modified(stat: &Stat) -> &str {
+pub(super) fn modified(stat: &EntryInfo) -> &str {
     stat.mtime.as_ref().unwrap_or(&stat.modified_at)
 }
 
 /// [`modified`], parsed.
-pub(super) fn changed_at(stat: &Stat) -> Option<WallTime> {
+pub(super) fn modified_time(stat: &EntryInfo) -> Option<WallTime> {
     parse_time(modified(stat))
 }
 
@@ -137,14 +137,14 @@ mod tests {
 
     fn place(text: &str) -> (Option<String>, String, bool) {
         match text.parse().expect("a place") {
-            Remote::Place { place, slash } => (place.owner, place.path.to_string(), slash),
-            Remote::Id(_) => panic!("an id"),
+            RemoteArg::Path { place, slash } => (place.owner, place.path.to_string(), slash),
+            RemoteArg::Id(_) => panic!("an id"),
         }
     }
 
     #[test]
-    fn the_three_ways_to_name_a_file() {
-        assert_eq!("id:17".parse(), Ok(Remote::Id(17)));
+    fn parses_path_owner_and_id_forms() {
+        assert_eq!("id:17".parse(), Ok(RemoteArg::Id(17)));
         assert_eq!(place("a/b"), (None, "/a/b".into(), false));
         assert_eq!(place("/a/b/"), (None, "/a/b".into(), true));
         assert_eq!(place("/"), (None, "/".into(), true));
@@ -157,15 +157,15 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_a_path_is_refused_before_anything_is_sent() {
+    fn rejects_invalid_paths() {
         for text in ["", "a//b", "../a", "/a/./b", "id:x", "a\u{0}b"] {
-            assert!(text.parse::<Remote>().is_err(), "{text:?}");
+            assert!(text.parse::<RemoteArg>().is_err(), "{text:?}");
         }
     }
 
     #[test]
-    fn names_below_a_place() {
-        let Remote::Place { place, .. } = "ann:/".parse().expect("a place") else { panic!("an id") };
+    fn joins_only_valid_names() {
+        let RemoteArg::Path { place, .. } = "ann:/".parse().expect("a place") else { panic!("an id") };
         assert_eq!(place.join(["x", "y"]).expect("a place").to_string(), "ann:/x/y");
         assert!(place.join([".."]).is_err() && place.join(["x/y"]).is_err());
     }

@@ -18,19 +18,19 @@ use tempfile::TempPath;
 
 use super::error::CliError;
 use ringmaster_platform::hashing::sha256;
-use ringmaster_platform::local::{self, Kind, folder_of};
+use ringmaster_platform::local::{self, LocalFileKind, folder_of};
 
 /// The prefix and suffix of temporary file names.
 pub(super) const PREFIX: &str = ".ringmaster-";
 pub(super) const SUFFIX: &str = ".part";
 /// The read, write and execute bits for owner, group and others.
-const RIGHTS: u32 = 0o777;
+const PERMISSION_BITS: u32 = 0o777;
 
 /// The permissions that the new file gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Access {
+pub(super) enum ReplacementPermissions {
     /// The permissions of the replaced file. A new file follows the umask.
-    AsBefore,
+    Inherited,
     /// Access only for the owner, regardless of the replaced file.
     Private,
     /// This mode, regardless of the replaced file. The file is private until it is complete.
@@ -39,34 +39,38 @@ pub(super) enum Access {
 
 /// A temporary file that will replace its target. Dropping it removes the file, unless it is resumable.
 #[derive(Debug)]
-pub(super) struct Replacement {
+pub(super) struct FileReplacement {
     temporary: TempPath,
     target: PathBuf,
     replace: bool,
     /// The target is a symbolic link. The link itself is replaced, and no attributes are inherited.
     over_link: bool,
-    access: Access,
+    access: ReplacementPermissions,
 }
 
-impl Replacement {
+impl FileReplacement {
     /// Creates the temporary file. `old` describes the existing file that may be replaced; `target` must then name it
     /// directly, not through a link.
-    pub(super) fn new(target: PathBuf, old: Option<&Metadata>, access: Access) -> Result<(Self, File), CliError> {
-        let alone = old.is_some() || access != Access::AsBefore;
-        let mode = Permissions::from_mode(if alone { 0o600 } else { 0o666 });
-        let made = tempfile::Builder::new()
+    pub(super) fn new(
+        target: PathBuf,
+        old: Option<&Metadata>,
+        access: ReplacementPermissions,
+    ) -> Result<(Self, File), CliError> {
+        let is_private = old.is_some() || access != ReplacementPermissions::Inherited;
+        let mode = Permissions::from_mode(if is_private { 0o600 } else { 0o666 });
+        let created = tempfile::Builder::new()
             .prefix(PREFIX)
             .suffix(SUFFIX)
             .permissions(mode)
             .tempfile_in(folder_of(&target))
             .map_err(|error| {
-                let what = format_args!("cannot create a temporary file next to {}", target.display()).to_string();
-                in_place(CliError::local(what, &error), old.is_some())
+                let context = format_args!("cannot create a temporary file next to {}", target.display()).to_string();
+                in_place_hint(CliError::local(context, &error), old.is_some())
             })?;
-        let (file, temporary) = made.into_parts();
+        let (file, temporary) = created.into_parts();
         if let Some(old) = old {
             // Fail now rather than after a long download.
-            keep_owner(&file, old, &target)?;
+            preserve_owner(&file, old, &target)?;
         }
         Ok((Self { temporary, target, replace: old.is_some(), over_link: false, access }, file))
     }
@@ -85,7 +89,7 @@ impl Replacement {
         let short = |bytes: &[u8]| sha256(bytes).to_string()[..16].to_owned();
         let prefix = format!("{PREFIX}{}-", short(self.target.file_name()?.as_encoded_bytes()));
         // The mode is part of the name, so that a file that others may have open never becomes a private one.
-        let mode = if self.replace || self.access != Access::AsBefore { 0o600 } else { 0o666 };
+        let mode = if self.replace || self.access != ReplacementPermissions::Inherited { 0o600 } else { 0o666 };
         let name = format!("{prefix}{}{SUFFIX}", short(format!("{mode} {content}").as_bytes()));
         let folder = folder_of(&self.target);
         for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -114,53 +118,55 @@ impl Replacement {
 
     /// Sets the file's final owner and permissions. The target is inspected again, because it may have changed
     /// meanwhile.
-    pub(super) fn dress(&self, file: &File) -> Result<(), CliError> {
-        let cannot = |error: io::Error| {
+    pub(super) fn apply_permissions(&self, file: &File) -> Result<(), CliError> {
+        let permission_error = |error: io::Error| {
             CliError::local(format_args!("cannot preserve the permissions of {}", self.target.display()), &error)
         };
         let old = match (self.target.symlink_metadata(), self.access) {
             (Ok(old), _) if self.replace => old,
-            (_, Access::Mode(mode)) => return file.set_permissions(Permissions::from_mode(mode)).map_err(cannot),
+            (_, ReplacementPermissions::Mode(mode)) => {
+                return file.set_permissions(Permissions::from_mode(mode)).map_err(permission_error);
+            }
             _ => return Ok(()),
         };
-        let kind = Kind::of(old.file_type());
-        if kind != Kind::File {
+        let kind = LocalFileKind::of(old.file_type());
+        if kind != LocalFileKind::File {
             return Err(CliError::refused(format!("{} became {kind} during the download", self.target.display()))
                 .hint("try again"));
         }
-        keep_owner(file, &old, &self.target)?;
+        preserve_owner(file, &old, &self.target)?;
         let mode = match self.access {
-            Access::Private => 0o600,
-            Access::Mode(mode) => mode,
-            Access::AsBefore => old.mode() & RIGHTS,
+            ReplacementPermissions::Private => 0o600,
+            ReplacementPermissions::Mode(mode) => mode,
+            ReplacementPermissions::Inherited => old.mode() & PERMISSION_BITS,
         };
         #[cfg(target_os = "linux")]
-        acl::preserve(file, &self.target, self.access).map_err(cannot)?;
-        if file.metadata().map_err(cannot)?.mode() & RIGHTS != mode {
-            file.set_permissions(Permissions::from_mode(mode)).map_err(cannot)?;
+        acl::preserve(file, &self.target, self.access).map_err(permission_error)?;
+        if file.metadata().map_err(permission_error)?.mode() & PERMISSION_BITS != mode {
+            file.set_permissions(Permissions::from_mode(mode)).map_err(permission_error)?;
         }
         Ok(())
     }
 
     /// Renames the finished file to the target. Returns the number of other hard links to the replaced file.
-    pub(super) fn land(self) -> Result<u64, CliError> {
+    pub(super) fn commit(self) -> Result<u64, CliError> {
         let Self { temporary, target, replace, over_link, .. } = self;
-        let others = target.symlink_metadata().map_or(0, |old| old.nlink().saturating_sub(1));
-        let landed = if replace || over_link {
+        let other_links = target.symlink_metadata().map_or(0, |old| old.nlink().saturating_sub(1));
+        let renamed = if replace || over_link {
             temporary.persist(&target)
         } else {
             match temporary.persist_noclobber(&target) {
                 // Some file systems support neither a no-replace rename nor hard links.
-                Err(failed) if is_unable(&failed.error) && target.symlink_metadata().is_err() => {
+                Err(failed) if is_unsupported(&failed.error) && target.symlink_metadata().is_err() => {
                     failed.path.persist(&target)
                 }
-                landed => landed,
+                renamed => renamed,
             }
         };
-        match landed {
-            Ok(()) => Ok(if replace { others } else { 0 }),
-            Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(exists(&target)),
-            Err(failed) => Err(in_place(
+        match renamed {
+            Ok(()) => Ok(if replace { other_links } else { 0 }),
+            Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(exists_error(&target)),
+            Err(failed) => Err(in_place_hint(
                 CliError::local(format_args!("cannot write {}", target.display()), &failed.error),
                 failed.error.kind() == io::ErrorKind::ResourceBusy,
             )),
@@ -173,8 +179,8 @@ impl Replacement {
     }
 }
 
-/// Opens and locks a resumable temporary file; with a `mode` it must be new. Its name is predictable, so an existing file
-/// is used only if nobody else can have put it there.
+/// Opens and locks a resumable temporary file; with a `mode` it must be new. Its name is predictable, so an existing
+/// file is used only if nobody else can have put it there.
 fn open_partial(path: &Path, mode: Option<u32>) -> Option<File> {
     let mut options = File::options();
     options.read(true).write(true).custom_flags(local::flags(OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY));
@@ -192,25 +198,25 @@ fn open_partial(path: &Path, mode: Option<u32>) -> Option<File> {
 }
 
 /// Whether it is the name of an unfinished download, which is never uploaded.
-pub(super) fn is_on_its_way(name: &str) -> bool {
+pub(super) fn is_partial_name(name: &str) -> bool {
     name.starts_with(PREFIX) && name.ends_with(SUFFIX)
 }
 
-pub(super) fn exists(target: &Path) -> CliError {
+pub(super) fn exists_error(target: &Path) -> CliError {
     CliError::refused(format!("{} already exists", target.display())).hint("use -f to overwrite it")
 }
 
 /// If `applies`, adds the hint for a file that can be written but not replaced.
-fn in_place(error: CliError, helps: bool) -> CliError {
-    if helps { error.hint("to write to it in place, run: ringmaster cat REMOTE > LOCAL") } else { error }
+fn in_place_hint(error: CliError, applies: bool) -> CliError {
+    if applies { error.hint("to write to it in place, run: ringmaster cat REMOTE > LOCAL") } else { error }
 }
 
-fn is_unable(error: &io::Error) -> bool {
+fn is_unsupported(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     matches!(error.kind(), InvalidInput | PermissionDenied | Unsupported)
 }
 
-fn keep_owner(file: &File, old: &Metadata, target: &Path) -> Result<(), CliError> {
+fn preserve_owner(file: &File, old: &Metadata, target: &Path) -> Result<(), CliError> {
     let local = |error: io::Error| {
         CliError::local(format_args!("cannot create a temporary file next to {}", target.display()), &error)
     };
@@ -222,7 +228,7 @@ fn keep_owner(file: &File, old: &Metadata, target: &Path) -> Result<(), CliError
     fchown(file, uid, gid).map_err(|error| {
         let (target, uid, gid) = (target.display(), old.uid(), old.gid());
         let refused = format!("cannot preserve the owner of {target} (user {uid}, group {gid}): {error}");
-        in_place(CliError::refused(refused), true).hint("or remove it first")
+        in_place_hint(CliError::refused(refused), true).hint("or remove it first")
     })
 }
 

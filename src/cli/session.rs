@@ -12,17 +12,17 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use url::Url;
 
-use super::credentials::{CredentialsFile, Login};
-use super::default_url::{self, Credential, LOCAL_CLUSTER, LOCAL_SERVE};
+use super::credentials::{CredentialsFile, SavedLogin};
+use super::default_url::{self, CommandCredential, LOCAL_CLUSTER, LOCAL_SERVE};
 use super::error::CliError;
 use super::output::Output;
-use ringmaster_client::{Directory, Limits};
+use ringmaster_client::{ClientTimeouts, DirectoryClient};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::key_ring::KeyRing;
-use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
+use ringmaster_trust::{CertificateAuthority, MemberCredentials, MemberIdentity};
 
-const LONGEST_PROFILE: usize = 64;
-const WRITE_IT: &str = "expected http://host:port or https://host:port";
+const MAX_PROFILE_BYTES: usize = 64;
+const URL_HINT: &str = "expected http://host:port or https://host:port";
 /// The variable whose token overrides the saved login.
 const TOKEN_VARIABLE: &str = "RINGMASTER_TOKEN";
 /// Timeout for fetching and verifying the cluster's members: a few round trips on a slow network.
@@ -37,7 +37,7 @@ pub(super) const EXIT_DEGRADED: u8 = 4;
 
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
-pub(super) struct Global {
+pub(super) struct GlobalArgs {
     /// URLs of directory nodes, separated by commas; one is enough to find the others
     ///
     /// Without a URL, commands use the last login, then a local `ringmaster serve` on port 7400.
@@ -95,41 +95,50 @@ pub(super) struct Global {
 }
 
 /// How long an interrupted command may spend cleaning up. It is short, because the user is waiting for the exit.
-pub(super) const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One run of a command.
-pub(super) struct Session {
-    global: Global,
+pub(super) struct CliSession {
+    global: GlobalArgs,
     /// The node URLs to use. If none are given, they are chosen when the first client is needed.
     urls: OnceLock<Vec<Url>>,
     /// The login that `--profile` selects, if it exists.
-    named: Option<Login>,
+    profile_login: Option<SavedLogin>,
     /// The saved login that the command uses, and its client.
-    used: Mutex<Option<(Login, Directory)>>,
+    used: Mutex<Option<(SavedLogin, DirectoryClient)>>,
     pub(super) out: Output,
-    leave: Mutex<Option<BoxFuture<'static, ()>>>,
-    interrupts_are_heard: AtomicBool,
+    cleanup: Mutex<Option<BoxFuture<'static, ()>>>,
+    command_handles_interrupts: AtomicBool,
     exit_code: AtomicU8,
 }
 
-impl Session {
+impl CliSession {
     /// # Errors
     /// When a profile is selected and the credentials file cannot be read.
-    pub(super) fn new(mut global: Global) -> Result<Self, CliError> {
+    pub(super) fn new(mut global: GlobalArgs) -> Result<Self, CliError> {
         let out = Output::new(global.json, global.quiet);
         global.profile = global.profile.filter(|name| !name.is_empty());
-        let named = match &global.profile {
-            Some(name) => CredentialsFile::of_user()?.profile(name)?,
+        let profile_login = match &global.profile {
+            Some(name) => CredentialsFile::for_user()?.profile(name)?,
             None => None,
         };
-        let urls = match &named {
+        let urls = match &profile_login {
             Some(login) if !global.urls_named => OnceLock::from(login.urls.clone()),
             _ if global.urls_are_default => OnceLock::new(),
             _ => OnceLock::from(global.urls.clone()),
         };
-        let (leave, interrupts_are_heard) = (Mutex::new(None), AtomicBool::new(false));
+        let (cleanup, command_handles_interrupts) = (Mutex::new(None), AtomicBool::new(false));
         let exit_code = AtomicU8::new(0);
-        Ok(Self { global, urls, named, used: Mutex::default(), out, leave, interrupts_are_heard, exit_code })
+        Ok(Self {
+            global,
+            urls,
+            profile_login,
+            used: Mutex::default(),
+            out,
+            cleanup,
+            command_handles_interrupts,
+            exit_code,
+        })
     }
 
     /// Sets the exit code of a command whose output is a verdict, so that no error message follows it.
@@ -148,24 +157,24 @@ impl Session {
 
     /// While set, Ctrl-C is left to the command or its child process, and does not terminate the command. SIGTERM still
     /// does.
-    pub(super) fn hear_interrupts(&self, heard: bool) {
-        self.interrupts_are_heard.store(heard, Ordering::Relaxed);
+    pub(super) fn set_handles_interrupts(&self, handles: bool) {
+        self.command_handles_interrupts.store(handles, Ordering::Relaxed);
     }
 
-    pub(super) fn hears_interrupts(&self) -> bool {
-        self.interrupts_are_heard.load(Ordering::Relaxed)
+    pub(super) fn handles_interrupts(&self) -> bool {
+        self.command_handles_interrupts.load(Ordering::Relaxed)
     }
 
     /// Registers cleanup to run if the command is interrupted. The future must limit itself to [`CLEANUP_TIMEOUT`], so
     /// that it can report unfinished cleanup.
-    pub(super) fn on_interrupt(&self, leave: impl Future<Output = ()> + Send + 'static) {
-        *self.leave.lock() = Some(leave.boxed());
+    pub(super) fn on_interrupt(&self, cleanup: impl Future<Output = ()> + Send + 'static) {
+        *self.cleanup.lock() = Some(cleanup.boxed());
     }
 
-    pub(super) async fn take_leave(&self) {
-        let leave = self.leave.lock().take();
-        if let Some(leave) = leave {
-            leave.await;
+    pub(super) async fn run_cleanup(&self) {
+        let cleanup = self.cleanup.lock().take();
+        if let Some(cleanup) = cleanup {
+            cleanup.await;
         }
     }
 
@@ -188,23 +197,24 @@ impl Session {
     ///
     /// # Errors
     /// When a command that needs no saved login finds no server, or two.
-    fn choose_urls(&self, credential: Credential<'_>) -> Result<(), CliError> {
+    fn choose_urls(&self, credential: CommandCredential<'_>) -> Result<(), CliError> {
         if self.has_urls() {
             return Ok(());
         }
         // The commands that need the file report why it is unreadable.
-        let logins = CredentialsFile::of_user().and_then(|file| file.all()).unwrap_or_default();
+        let logins = CredentialsFile::for_user().and_then(|file| file.all()).unwrap_or_default();
         let started = Instant::now();
         loop {
             if let Some(urls) = default_url::choose(credential, &logins, default_url::listens) {
                 let first = urls.first().map_or("", |url| url.as_str().trim_end_matches('/'));
                 let has_several = logins.iter().filter(|login| login.profile.is_none()).count() > 1;
                 match credential {
-                    Credential::Anonymous if default_url::is_ambiguous(&urls, default_url::listens) => {
-                        let both = format!("your last login was to {first}, but a server also runs at {LOCAL_SERVE}");
-                        return Err(CliError::usage(both).hint("choose one with --url"));
+                    CommandCredential::Anonymous if default_url::is_ambiguous(&urls, default_url::listens) => {
+                        let message =
+                            format!("your last login was to {first}, but a server also runs at {LOCAL_SERVE}");
+                        return Err(CliError::usage(message).hint("choose one with --url"));
                     }
-                    Credential::SavedLogin if has_several && self.out.shows_progress() => {
+                    CommandCredential::SavedLogin if has_several && self.out.shows_progress() => {
                         Output::note(format!("note: using {first}; choose another login with --url or RINGMASTER_URL"));
                     }
                     _ => {}
@@ -213,7 +223,7 @@ impl Session {
                 return Ok(());
             }
             // With `--timeout`, a script waits that long for the declared default to start.
-            if matches!(credential, Credential::SavedLogin) || self.global.timeout_named {
+            if matches!(credential, CommandCredential::SavedLogin) || self.global.timeout_named {
                 return Ok(());
             }
             if started.elapsed() > STARTUP_GRACE {
@@ -239,31 +249,31 @@ impl Session {
     ///
     /// # Errors
     /// When nobody is logged in.
-    pub(super) fn directory(&self) -> Result<Directory, CliError> {
-        if let Some(token) = self.token_of_environment() {
-            self.choose_urls(Credential::Token(&token))?;
+    pub(super) fn directory(&self) -> Result<DirectoryClient, CliError> {
+        if let Some(token) = self.env_token() {
+            self.choose_urls(CommandCredential::Token(&token))?;
             return self.client(Some(token), self.ca_file()?);
         }
-        self.choose_urls(Credential::SavedLogin)?;
+        self.choose_urls(CommandCredential::SavedLogin)?;
         let login = self.login()?.ok_or_else(|| {
             CliError::refused("not logged in to this cluster")
                 .hint("log in with: ringmaster login USERNAME; or set RINGMASTER_TOKEN to a token")
         })?;
-        let directory = self.client_of(&login, Some(login.token.clone()))?;
+        let directory = self.client_for(&login, Some(login.token.clone()))?;
         *self.used.lock() = Some((login, directory.clone()));
         Ok(directory)
     }
 
     /// A client without a token, for the given URLs only.
-    pub(super) fn anonymous(&self) -> Result<Directory, CliError> {
-        self.choose_urls(Credential::Anonymous)?;
+    pub(super) fn anonymous(&self) -> Result<DirectoryClient, CliError> {
+        self.choose_urls(CommandCredential::Anonymous)?;
         self.client(None, self.ca_file()?)
     }
 
     /// The token that [`Self::directory`] has taken from a saved login, or else that of `RINGMASTER_TOKEN`.
     pub(super) fn token(&self) -> Option<String> {
         let used = self.used.lock();
-        used.as_ref().map(|(login, _)| login.token.clone()).or_else(|| self.token_of_environment())
+        used.as_ref().map(|(login, _)| login.token.clone()).or_else(|| self.env_token())
     }
 
     /// Makes [`Self::save_members`] do nothing, for a command that promises to change nothing.
@@ -271,14 +281,14 @@ impl Session {
         self.used.lock().take();
     }
 
-    /// Updates the members of the saved login that this command used, so that the next command can fail over to nodes that have
-    /// joined since. The command's result does not depend on it: the file may be read-only.
+    /// Updates the members of the saved login that this command used, so that the next command can fail over to nodes
+    /// that have joined since. The command's result does not depend on it: the file may be read-only.
     pub(super) async fn save_members(&self) {
         let used = self.used.lock().take();
         let Some((login, directory)) = used else { return };
         let Some(cluster) = directory.current_cluster(MEMBERS_TIMEOUT).await else { return };
-        let Ok(file) = CredentialsFile::of_user() else { return };
-        let is_outdated = |saved: &Login| saved.token == login.token && saved.cluster.as_ref() != Some(&cluster);
+        let Ok(file) = CredentialsFile::for_user() else { return };
+        let is_outdated = |saved: &SavedLogin| saved.token == login.token && saved.cluster.as_ref() != Some(&cluster);
         if file.all().is_ok_and(|saved| saved.iter().any(is_outdated)) {
             drop(file.set_cluster(&login.token, &cluster));
         }
@@ -288,9 +298,9 @@ impl Session {
     ///
     /// # Errors
     /// When there is no such profile, or it is for another cluster.
-    fn login(&self) -> Result<Option<Login>, CliError> {
+    fn login(&self) -> Result<Option<SavedLogin>, CliError> {
         let Some(name) = self.profile() else {
-            let file = CredentialsFile::of_user()?;
+            let file = CredentialsFile::for_user()?;
             if let Some(login) = file.find(self.urls())? {
                 return Ok(Some(login));
             }
@@ -298,7 +308,7 @@ impl Session {
                 file.all()?.into_iter().rev().filter(|login| login.profile.is_none() && login.is_from_member());
             return Ok(if self.is_local_cluster() { None } else { self.proven_login(newest_first) });
         };
-        match &self.named {
+        match &self.profile_login {
             Some(login) if login.is_for(self.urls()) => Ok(Some(login.clone())),
             Some(login) => self.proven_login([login.clone()].into_iter()).map(Some).ok_or_else(|| {
                 CliError::usage(format!("the profile {name} is for other nodes than those of --url")).hint(
@@ -313,13 +323,13 @@ impl Session {
 
     /// Returns the first of `logins` for whose cluster the nodes at this command's URLs prove their membership. This
     /// finds the login for a node that has joined since the last command.
-    fn proven_login(&self, logins: impl Iterator<Item = Login>) -> Option<Login> {
+    fn proven_login(&self, logins: impl Iterator<Item = SavedLogin>) -> Option<SavedLogin> {
         let with_cluster = logins.filter(|login| login.cluster.is_some()).take(MAX_LOGINS_TRIED);
         let proofs = with_cluster.map(|login| async move {
             let unknown: Vec<Url> =
                 self.urls().iter().filter(|url| !login.is_for(std::slice::from_ref(*url))).cloned().collect();
-            let cluster = self.client_of(&login, None).ok()?.verify_members(&unknown, MEMBERS_TIMEOUT).await?;
-            Some(Login { cluster: Some(cluster), ..login })
+            let cluster = self.client_for(&login, None).ok()?.verify_members(&unknown, MEMBERS_TIMEOUT).await?;
+            Some(SavedLogin { cluster: Some(cluster), ..login })
         });
         // Commands get their client synchronously, and this rare wait is short.
         let proven = tokio::task::block_in_place(|| Handle::current().block_on(join_all(proofs)));
@@ -327,26 +337,26 @@ impl Session {
     }
 
     /// Returns the token in `RINGMASTER_TOKEN`, unless it is empty or a profile is selected.
-    pub(super) fn token_of_environment(&self) -> Option<String> {
+    pub(super) fn env_token(&self) -> Option<String> {
         let token = std::env::var(TOKEN_VARIABLE).ok().filter(|_| self.profile().is_none())?;
         Some(token.trim().to_owned()).filter(|token| !token.is_empty())
     }
 
     /// Returns an operator's client for the directory nodes' peer URLs.
-    pub(super) fn operator(&self, members: Vec<Url>, ring: &KeyRing) -> Result<Directory, CliError> {
-        Ok(Directory::of_member(members, operator_credentials(ring)?, self.limits())?)
+    pub(super) fn operator(&self, members: Vec<Url>, ring: &KeyRing) -> Result<DirectoryClient, CliError> {
+        Ok(DirectoryClient::of_member(members, operator_credentials(ring)?, self.limits())?)
     }
 
     /// The limits of a client that honours `--timeout`.
-    pub(super) fn limits(&self) -> Limits {
-        Limits { retry_for: self.global.timeout, ..Limits::default() }
+    pub(super) fn limits(&self) -> ClientTimeouts {
+        ClientTimeouts { retry_for: self.global.timeout, ..ClientTimeouts::default() }
     }
 
-    fn client(&self, token: Option<String>, ca_file: Option<PathBuf>) -> Result<Directory, CliError> {
-        Ok(Directory::with_authority(self.urls().to_vec(), token, self.limits(), ca_file.as_deref())?)
+    fn client(&self, token: Option<String>, ca_file: Option<PathBuf>) -> Result<DirectoryClient, CliError> {
+        Ok(DirectoryClient::with_authority(self.urls().to_vec(), token, self.limits(), ca_file.as_deref())?)
     }
 
-    fn client_of(&self, login: &Login, token: Option<String>) -> Result<Directory, CliError> {
+    fn client_for(&self, login: &SavedLogin, token: Option<String>) -> Result<DirectoryClient, CliError> {
         let ca_file = self.given_ca_file()?.or_else(|| login.ca_file.clone().filter(|_| self.uses_tls()));
         let directory = self.client(token, ca_file)?;
         Ok(match &login.cluster {
@@ -382,18 +392,18 @@ impl Session {
             return Ok(None);
         }
         if self.profile().is_some() {
-            return Ok(self.named.as_ref().and_then(|login| login.ca_file.clone()));
+            return Ok(self.profile_login.as_ref().and_then(|login| login.ca_file.clone()));
         }
         // Without a home directory there is no saved login, but `RINGMASTER_TOKEN` can still be used.
-        let Ok(file) = CredentialsFile::of_user() else { return Ok(None) };
+        let Ok(file) = CredentialsFile::for_user() else { return Ok(None) };
         Ok(file.find(self.urls())?.and_then(|login| login.ca_file))
     }
 }
 
 /// An operator's certificate for the peer ports, issued from the cluster secret.
-pub(super) fn operator_credentials(ring: &KeyRing) -> anyhow::Result<Credentials> {
+pub(super) fn operator_credentials(ring: &KeyRing) -> anyhow::Result<MemberCredentials> {
     let authorities = ring.keys().iter().map(CertificateAuthority::new).collect::<anyhow::Result<Vec<_>>>()?;
-    let credentials = Credentials::issued(&authorities[0], Identity::Operator, &SharedClock::system())?;
+    let credentials = MemberCredentials::issued(&authorities[0], MemberIdentity::Operator, &SharedClock::system())?;
     credentials.believe(authorities.iter().map(CertificateAuthority::public).collect());
     Ok(credentials)
 }
@@ -401,18 +411,18 @@ pub(super) fn operator_credentials(ring: &KeyRing) -> anyhow::Result<Credentials
 /// Accepts an empty name, as from an empty variable, which means no profile.
 pub(super) fn parse_profile(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if text.len() <= LONGEST_PROFILE && text.chars().all(plain) {
+    if text.len() <= MAX_PROFILE_BYTES && text.chars().all(plain) {
         Ok(text.to_owned())
     } else {
-        Err(format!("a profile name consists of at most {LONGEST_PROFILE} letters, digits, '-', '_' and '.'"))
+        Err(format!("a profile name consists of at most {MAX_PROFILE_BYTES} letters, digits, '-', '_' and '.'"))
     }
 }
 
 pub(super) fn parse_url(text: &str) -> Result<Url, String> {
-    let url: Url = text.trim().parse().map_err(|error| format!("{error}; {WRITE_IT}"))?;
+    let url: Url = text.trim().parse().map_err(|error| format!("{error}; {URL_HINT}"))?;
     let plain =
         matches!(url.scheme(), "http" | "https") && url.has_host() && url.path() == "/" && url.query().is_none();
-    if plain && url.username().is_empty() { Ok(url) } else { Err(WRITE_IT.to_owned()) }
+    if plain && url.username().is_empty() { Ok(url) } else { Err(URL_HINT.to_owned()) }
 }
 
 pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {

@@ -11,15 +11,15 @@ pub(super) fn is_listening() -> bool {
 }
 
 /// Sends `READY=1`, `RELOADING=1` or `STOPPING=1`. Does nothing if `NOTIFY_SOCKET` is not set.
-pub(super) fn tell(state: &str) {
+pub(super) fn notify(state: &str) {
     let Some(socket) = env::var_os("NOTIFY_SOCKET") else { return };
     let address = match socket.as_bytes() {
         // A leading `@` denotes the abstract socket namespace.
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name),
         _ => SocketAddr::from_pathname(&socket),
     };
-    let told = address.and_then(|address| UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address));
-    if let Err(error) = told {
+    let sent = address.and_then(|address| UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address));
+    if let Err(error) = sent {
         tracing::warn!(%error, state, "cannot notify systemd, which may stop this process: check NOTIFY_SOCKET");
     }
 }

@@ -1,29 +1,29 @@
 //! Aligned columns and readable sizes.
 
-use ringmaster_protocol::shown::shown;
+use ringmaster_protocol::escape::escape_name;
 
 /// Rows of text whose columns are as wide as their widest cell.
-pub(super) struct Table {
-    right: &'static [bool],
+pub(super) struct TextTable {
+    right_aligned: &'static [bool],
     rows: Vec<Vec<String>>,
 }
 
-impl Table {
+impl TextTable {
     /// As [`Self::new`], with a first row of titles.
-    pub(super) fn with_titles(right: &'static [bool], titles: &[&str]) -> Self {
-        let mut table = Self::new(right);
+    pub(super) fn with_titles(right_aligned: &'static [bool], titles: &[&str]) -> Self {
+        let mut table = Self::new(right_aligned);
         table.row(titles.iter().map(|title| (*title).to_owned()).collect());
         table
     }
 
-    /// A table without titles; `right` says for each column whether it is aligned to the right.
-    pub(super) const fn new(right: &'static [bool]) -> Self {
-        Self { right, rows: Vec::new() }
+    /// A table without titles; `right_aligned` says for each column whether it is aligned to the right.
+    pub(super) const fn new(right_aligned: &'static [bool]) -> Self {
+        Self { right_aligned, rows: Vec::new() }
     }
 
     pub(super) fn row(&mut self, cells: Vec<String>) {
         // Escape the cells before measuring them: they may contain names that other users chose.
-        self.rows.push(cells.into_iter().map(|cell| shown(&cell).into_owned()).collect());
+        self.rows.push(cells.into_iter().map(|cell| escape_name(&cell).into_owned()).collect());
     }
 
     pub(super) fn render(&self) -> String {
@@ -38,7 +38,7 @@ impl Table {
                 let padding = " ".repeat(full - width(cell));
                 let separator = if column == 0 { "" } else { "  " };
                 line.push_str(separator);
-                if self.right.get(column).copied().unwrap_or(false) {
+                if self.right_aligned.get(column).copied().unwrap_or(false) {
                     line.push_str(&padding);
                     line.push_str(cell);
                 } else {
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_read_like_those_of_ls() {
+    fn formats_sizes_like_ls() {
         let cases = [(0, "0"), (1023, "1023"), (1024, "1.0K"), (1536, "1.5K"), (10 * 1024 * 1024, "10M")];
         for (bytes, text) in cases {
             assert_eq!(short_size(bytes), text);
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn columns_line_up_and_lines_have_no_trailing_space() {
-        let mut table = Table::with_titles(&[false, true], &["NAME", "SIZE"]);
+        let mut table = TextTable::with_titles(&[false, true], &["NAME", "SIZE"]);
         table.row(vec!["a".into(), "1".into()]);
         table.row(vec!["längste".into(), "100".into()]);
         assert_eq!(table.render(), "NAME     SIZE\na           1\nlängste   100\n");

@@ -9,7 +9,7 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
 }
 
 #[test]
-fn the_command_tree_is_sound() {
+fn command_tree_is_valid() {
     Cli::command().debug_assert();
 }
 
@@ -51,7 +51,7 @@ fn the_version_names_only_enabled_test_features() {
 }
 
 #[test]
-fn every_verb_takes_what_it_needs() {
+fn accepts_valid_command_lines() {
     for line in [
         "ringmaster signup ann --password-stdin",
         "ringmaster login ann --password secret --print-token",
@@ -120,7 +120,7 @@ fn every_verb_takes_what_it_needs() {
 }
 
 #[test]
-fn wrong_usage_is_seen_before_anything_is_sent() {
+fn rejects_invalid_usage_during_parsing() {
     for line in [
         "ringmaster",
         "ringmaster put -r a /b --if-version 3",

@@ -4,11 +4,11 @@ use std::fs::{self, DirEntry, FileType, Metadata, ReadDir};
 use std::path::{Path, PathBuf};
 
 use super::error::CliError;
-use ringmaster_platform::local::Kind;
+use ringmaster_platform::local::LocalFileKind;
 
 /// An entry that a walk yields. `names` are its path components below the root.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum LocalWalkEntry {
     File {
         path: PathBuf,
         names: Vec<String>,
@@ -23,70 +23,70 @@ pub(super) enum Found {
     Other {
         path: PathBuf,
         names: Vec<String>,
-        kind: Kind,
+        kind: LocalFileKind,
     },
 }
 
 /// A depth-first walk. It holds one open directory per level, and never a list of entries.
 #[derive(Debug)]
-pub(super) struct Walk {
-    open: Vec<Level>,
+pub(super) struct LocalWalk {
+    stack: Vec<LocalWalkLevel>,
     names: Vec<String>,
 }
 
 #[derive(Debug)]
-struct Level {
+struct LocalWalkLevel {
     path: PathBuf,
     entries: ReadDir,
     empty: bool,
 }
 
-impl Walk {
+impl LocalWalk {
     pub(super) fn new(root: &Path) -> Result<Self, CliError> {
-        Ok(Self { open: vec![Level::new(root)?], names: Vec::new() })
+        Ok(Self { stack: vec![LocalWalkLevel::new(root)?], names: Vec::new() })
     }
 
     /// Advances by one entry. Returns `Some(Ok(None))` after entering a directory, and `None` at the end of the walk.
-    fn next_entry(&mut self) -> Option<Result<Option<Found>, CliError>> {
-        let level = self.open.last_mut()?;
+    fn next_entry(&mut self) -> Option<Result<Option<LocalWalkEntry>, CliError>> {
+        let level = self.stack.last_mut()?;
         let entry = match level.entries.next() {
             Some(Ok(entry)) => entry,
             Some(Err(error)) => return Some(Err(cannot_read(&level.path, &error))),
             None => {
                 let (path, empty) = (level.path.clone(), level.empty);
                 let names = self.names.clone();
-                self.open.pop();
+                self.stack.pop();
                 self.names.pop();
-                return Some(Ok(Some(Found::Directory { path, empty, names })));
+                return Some(Ok(Some(LocalWalkEntry::Directory { path, empty, names })));
             }
         };
         let path = entry.path();
-        let (name, kind) = match named(&entry) {
+        let (name, kind) = match name_and_type(&entry) {
             Ok(named) => named,
             Err(error) => return Some(Err(error)),
         };
         if kind.is_dir() {
             level.empty = false;
-            let level = match Level::new(&path) {
+            let level = match LocalWalkLevel::new(&path) {
                 Ok(level) => level,
                 Err(error) => return Some(Err(error)),
             };
-            self.open.push(level);
+            self.stack.push(level);
             self.names.push(name);
             Some(Ok(None))
         } else if kind.is_file() {
             level.empty = false;
             let names = self.names.iter().cloned().chain([name]).collect();
-            Some(Ok(Some(Found::File { path, names })))
+            Some(Ok(Some(LocalWalkEntry::File { path, names })))
         } else {
             let names = self.names.iter().cloned().chain([name]).collect();
-            Some(Ok(Some(Found::Other { path, names, kind: Kind::of(kind) })))
+            Some(Ok(Some(LocalWalkEntry::Other { path, names, kind: LocalFileKind::of(kind) })))
         }
     }
 }
 
-impl Iterator for Walk {
-    type Item = Result<Found, CliError>;
+impl Iterator for LocalWalk {
+    type Item = Result<LocalWalkEntry, CliError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
@@ -99,7 +99,7 @@ impl Iterator for Walk {
     }
 }
 
-impl Level {
+impl LocalWalkLevel {
     fn new(path: &Path) -> Result<Self, CliError> {
         let entries = fs::read_dir(path).map_err(|error| cannot_read(path, &error))?;
         Ok(Self { path: path.to_owned(), entries, empty: true })
@@ -108,7 +108,7 @@ impl Level {
 
 /// One entry of a directory. Links are not followed.
 #[derive(Debug)]
-pub(super) struct Listed {
+pub(super) struct LocalDirEntry {
     /// The name, with replacement characters if it is not UTF-8.
     pub(super) name: String,
     /// An error if the entry cannot be read or its name is not UTF-8.
@@ -119,18 +119,19 @@ pub(super) struct Listed {
 ///
 /// # Errors
 /// When the directory cannot be read.
-pub(super) fn listed(folder: &Path) -> Result<Vec<Listed>, CliError> {
-    let mut listed = Vec::new();
+pub(super) fn list(folder: &Path) -> Result<Vec<LocalDirEntry>, CliError> {
+    let mut list = Vec::new();
     for entry in fs::read_dir(folder).map_err(|error| cannot_read(folder, &error))? {
         let entry = entry.map_err(|error| cannot_read(folder, &error))?;
-        let metadata = named(&entry).and_then(|_| entry.metadata().map_err(|error| cannot_read(&entry.path(), &error)));
-        listed.push(Listed { name: entry.file_name().to_string_lossy().into_owned(), metadata });
+        let metadata =
+            name_and_type(&entry).and_then(|_| entry.metadata().map_err(|error| cannot_read(&entry.path(), &error)));
+        list.push(LocalDirEntry { name: entry.file_name().to_string_lossy().into_owned(), metadata });
     }
-    listed.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok(listed)
+    list.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(list)
 }
 
-fn named(entry: &DirEntry) -> Result<(String, FileType), CliError> {
+fn name_and_type(entry: &DirEntry) -> Result<(String, FileType), CliError> {
     let path = entry.path();
     let kind = entry.file_type().map_err(|error| cannot_read(&path, &error))?;
     match entry.file_name().into_string() {
@@ -148,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tree_with_an_empty_directory_and_a_link() {
+    fn walks_empty_directories_and_links() {
         let root = tempfile::tempdir().expect("a directory");
         let at = |name: &str| root.path().join(name);
         fs::create_dir_all(at("a/b")).expect("made");
@@ -157,13 +158,18 @@ mod tests {
         fs::write(at("top"), "x").expect("written");
         std::os::unix::fs::symlink(at("top"), at("a/link")).expect("linked");
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        let found: Vec<Found> = Walk::new(root.path()).expect("read").collect::<Result<_, _>>().expect("walked");
+        let found: Vec<LocalWalkEntry> =
+            LocalWalk::new(root.path()).expect("read").collect::<Result<_, _>>().expect("walked");
         assert_eq!(found.len(), 8, "{found:?}");
-        assert_eq!(found.iter().filter(|it| matches!(it, Found::Directory { empty: false, .. })).count(), 4);
-        assert!(found.contains(&Found::File { path: at("a/b/file"), names: names(&["a", "b", "file"]) }));
-        assert!(found.contains(&Found::File { path: at("top"), names: names(&["top"]) }));
-        assert!(found.contains(&Found::Other { path: at("a/link"), names: names(&["a", "link"]), kind: Kind::Link }));
-        assert!(found.contains(&Found::Directory {
+        assert_eq!(found.iter().filter(|it| matches!(it, LocalWalkEntry::Directory { empty: false, .. })).count(), 4);
+        assert!(found.contains(&LocalWalkEntry::File { path: at("a/b/file"), names: names(&["a", "b", "file"]) }));
+        assert!(found.contains(&LocalWalkEntry::File { path: at("top"), names: names(&["top"]) }));
+        assert!(found.contains(&LocalWalkEntry::Other {
+            path: at("a/link"),
+            names: names(&["a", "link"]),
+            kind: LocalFileKind::Link
+        }));
+        assert!(found.contains(&LocalWalkEntry::Directory {
             path: at("empty/inner"),
             empty: true,
             names: names(&["empty", "inner"])

@@ -8,31 +8,31 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::error::ClientError;
-use super::request::{Request, Upload};
-use super::retry::{Attempts, Failure};
-use super::source::Source;
-use ringmaster_platform::hashing::Hasher;
+use super::request::{DirectoryRequest, UploadBody};
+use super::retry::{AttemptFailure, CallAttempts};
+use super::source::UploadSource;
+use ringmaster_platform::hashing::Sha256Hasher;
 use ringmaster_platform::task::BlockingTask;
 use ringmaster_platform::{fs, task};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::{admin, restore};
 use ringmaster_types::{BlobId, ContentId, Sha256};
 
-impl Directory {
+impl DirectoryClient {
     /// Suspends garbage collection for a limited time, or renews such a hold.
     ///
     /// # Errors
     /// Refused with `not_found` if the hold to renew has ended.
-    pub async fn hold(&self, hold: &admin::Hold) -> Result<(), ClientError> {
-        self.nothing("/admin/backup/hold", hold).await
+    pub async fn hold(&self, hold: &admin::HoldRequest) -> Result<(), ClientError> {
+        self.post_no_content("/admin/backup/hold", hold).await
     }
 
     /// # Errors
     /// When the request fails or is refused.
     pub async fn release(&self, hold_id: &str) -> Result<(), ClientError> {
-        self.nothing("/admin/backup/release", &admin::Release { hold_id: hold_id.to_owned() }).await
+        self.post_no_content("/admin/backup/release", &admin::ReleaseHoldRequest { hold_id: hold_id.to_owned() }).await
     }
 
     /// Writes the cluster's index to a file, durably.
@@ -40,18 +40,18 @@ impl Directory {
     /// # Errors
     /// When the call fails. The file is then incomplete.
     pub async fn backup_index(&self, to: &Path) -> Result<u64, ClientError> {
-        let mut attempts = self.wire.attempts(&self.clock, None);
+        let mut attempts = self.transport.attempts(&self.clock, None);
         loop {
             // Each attempt streams a different snapshot, so it cannot resume the previous one.
-            let begun = tokio::time::Instant::now();
-            let mut landing = Landing::create(to).await?;
-            match self.fetch_on(&Request::get("/admin/backup/index"), &attempts, &mut landing).await {
-                Ok(()) => return Ok(landing.end().await?.0),
+            let started_at = tokio::time::Instant::now();
+            let mut sink = BackupFileSink::create(to).await?;
+            match self.fetch_into(&DirectoryRequest::get("/admin/backup/index"), &attempts, &mut sink).await {
+                Ok(()) => return Ok(sink.finish().await?.0),
                 Err(failure) => {
                     // A write that is still running must not reach the next attempt's file.
-                    landing.wait().await?;
-                    attempts.extend(begun.elapsed());
-                    attempts.after(failure).await?;
+                    sink.wait().await?;
+                    attempts.extend(started_at.elapsed());
+                    attempts.wait_to_retry(failure).await?;
                 }
             }
         }
@@ -67,24 +67,26 @@ impl Directory {
         blob: BlobId,
         size: u64,
         to: &Path,
-        patient: bool,
+        retry_unavailable: bool,
     ) -> Result<(u64, Sha256), ClientError> {
-        let mut attempts = self.wire.attempts(&self.clock, None);
-        let mut landing = Landing::create(to).await?;
+        let mut attempts = self.transport.attempts(&self.clock, None);
+        let mut sink = BackupFileSink::create(to).await?;
         loop {
-            let before = landing.size;
-            let request = Request::get("/admin/backup/blob").query("blob_id", blob).query("size", size);
-            match self.fetch_on(&request.query("offset", before), &attempts, &mut landing).await {
-                Ok(()) => return landing.end().await,
+            let before = sink.size;
+            let request = DirectoryRequest::get("/admin/backup/blob").query("blob_id", blob).query("size", size);
+            match self.fetch_into(&request.query("offset", before), &attempts, &mut sink).await {
+                Ok(()) => return sink.finish().await,
                 Err(failure) => {
-                    if landing.size > before {
+                    if sink.size > before {
                         attempts.progressed();
                     }
                     match failure {
-                        Failure::NotNow { cause, code: code @ Some(Code::NoReplicaAvailable), .. } if !patient => {
-                            return Err(ClientError::not_now(code, cause));
+                        AttemptFailure::Unavailable { cause, code: code @ Some(Code::NoReplicaAvailable), .. }
+                            if !retry_unavailable =>
+                        {
+                            return Err(ClientError::unavailable_with_code(code, cause));
                         }
-                        failure => attempts.after(failure).await?,
+                        failure => attempts.wait_to_retry(failure).await?,
                     }
                 }
             }
@@ -93,14 +95,14 @@ impl Directory {
 
     /// # Errors
     /// When the request fails or is refused.
-    pub async fn restore_status(&self) -> Result<restore::Status, ClientError> {
-        self.call_json(&Request::get("/restore")).await
+    pub async fn restore_status(&self) -> Result<restore::RestoreStatusResponse, ClientError> {
+        self.call_json(&DirectoryRequest::get("/restore")).await
     }
 
     /// # Errors
     /// Refused if the cluster is in use, as are all restore steps.
-    pub async fn restore_rows(&self, rows: &restore::Rows) -> Result<(), ClientError> {
-        self.nothing("/restore/rows", rows).await
+    pub async fn restore_rows(&self, rows: &restore::RestoreRowsRequest) -> Result<(), ClientError> {
+        self.post_no_content("/restore/rows", rows).await
     }
 
     /// The subset of `content_ids` that has not been restored yet.
@@ -108,8 +110,9 @@ impl Directory {
     /// # Errors
     /// When the request fails or is refused.
     pub async fn restore_missing(&self, content_ids: Vec<String>) -> Result<Vec<String>, ClientError> {
-        let request = Request::change("/restore/missing", self.next_key(), &restore::Contents { content_ids })?;
-        Ok(self.call_json::<restore::Contents>(&request).await?.content_ids)
+        let request =
+            DirectoryRequest::change("/restore/missing", self.next_key(), &restore::ContentIdList { content_ids })?;
+        Ok(self.call_json::<restore::ContentIdList>(&request).await?.content_ids)
     }
 
     /// Stores a content of a backup; `row` is its row of the index.
@@ -121,73 +124,81 @@ impl Directory {
         backup: &Sha256,
         content_id: ContentId,
         row: &[u8],
-        source: Source,
+        source: UploadSource,
     ) -> Result<(), ClientError> {
-        let request = Request::upload("/restore/content", self.next_key(), Upload { source, progress: None })?
-            .query("backup", backup)
-            .query("content_id", content_id)
-            .query("row", BASE64_URL_SAFE_NO_PAD.encode(row));
+        let request =
+            DirectoryRequest::upload("/restore/content", self.next_key(), UploadBody { source, progress: None })?
+                .query("backup", backup)
+                .query("content_id", content_id)
+                .query("row", BASE64_URL_SAFE_NO_PAD.encode(row));
         self.call(&request).await.map(drop)
     }
 
     /// # Errors
     /// Refused if something is still missing.
-    pub async fn restore_done(&self, done: &restore::Done) -> Result<(), ClientError> {
-        self.nothing("/restore/done", done).await
+    pub async fn restore_done(&self, done: &restore::RestoreDoneRequest) -> Result<(), ClientError> {
+        self.post_no_content("/restore/done", done).await
     }
 
     /// Makes one attempt, and appends the response body to `sink`.
-    async fn fetch_on(
+    async fn fetch_into(
         &self,
-        request: &Request,
-        attempts: &Attempts<'_>,
-        landing: &mut Landing<'_>,
-    ) -> Result<(), Failure> {
+        request: &DirectoryRequest,
+        attempts: &CallAttempts<'_>,
+        sink: &mut BackupFileSink<'_>,
+    ) -> Result<(), AttemptFailure> {
         let node = self.node_for(request, attempts.remaining()).await;
         let limit = attempts.limit();
-        let fetched = match self.wire.attempt(&node, request, limit, 0).await {
-            Ok(response) => landing.take(&node.url, response, self.wire.limits.stall).await,
+        let fetched = match self.transport.attempt(&node, request, limit, 0).await {
+            Ok(response) => sink.append(&node.url, response, self.transport.limits.stall).await,
             Err(failure) => Err(failure),
         };
-        self.wire.noted(&node, fetched)
+        self.transport.record_result(&node, fetched)
     }
 }
 
 /// Writes and hashes a download, across several attempts.
-struct Landing<'a> {
+struct BackupFileSink<'a> {
     path: &'a Path,
     file: Arc<fs::File>,
     /// The write of the previous chunk, which runs while the next one arrives.
     writing: Option<BlockingTask<io::Result<()>>>,
-    hash: Hasher,
+    hash: Sha256Hasher,
     size: u64,
 }
 
-impl<'a> Landing<'a> {
+impl<'a> BackupFileSink<'a> {
     async fn create(path: &'a Path) -> Result<Self, ClientError> {
         // The file holds other users' data, so only its owner may read it.
         match fs::create_private(path) {
-            Ok(file) => Ok(Self { path, file: Arc::new(file), writing: None, hash: Hasher::new(), size: 0 }),
+            Ok(file) => Ok(Self { path, file: Arc::new(file), writing: None, hash: Sha256Hasher::new(), size: 0 }),
             Err(error) => Err(cannot_write(path, &error)),
         }
     }
 
-    async fn take(&mut self, node: &url::Url, mut response: reqwest::Response, stall: Duration) -> Result<(), Failure> {
+    async fn append(
+        &mut self,
+        node: &url::Url,
+        mut response: reqwest::Response,
+        stall: Duration,
+    ) -> Result<(), AttemptFailure> {
         loop {
             match tokio::time::timeout(stall, response.chunk()).await {
                 Ok(Ok(Some(chunk))) => {
                     self.hash.update(&chunk);
                     self.size += chunk.len() as u64;
-                    self.start(move |mut file| file.write_all(&chunk)).await.map_err(Failure::Final)?;
+                    self.start(move |mut file| file.write_all(&chunk)).await.map_err(AttemptFailure::Final)?;
                 }
                 Ok(Ok(None)) => return Ok(()),
-                Ok(Err(_)) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream was interrupted") }),
-                Err(_) => return Err(Failure::BrokeOff { cause: format!("{node}: the stream stalled") }),
+                Ok(Err(_)) => {
+                    return Err(AttemptFailure::Interrupted { cause: format!("{node}: the stream was interrupted") });
+                }
+                Err(_) => return Err(AttemptFailure::Interrupted { cause: format!("{node}: the stream stalled") }),
             }
         }
     }
 
-    async fn end(mut self) -> Result<(u64, Sha256), ClientError> {
+    async fn finish(mut self) -> Result<(u64, Sha256), ClientError> {
         self.start(|file| file.sync_all()).await?;
         self.wait().await?;
         Ok((self.size, self.hash.finish()))
@@ -215,6 +226,10 @@ fn cannot_write(path: &Path, error: &io::Error) -> ClientError {
 }
 
 /// A row as `/restore/rows` takes it.
-pub fn restored_row(table: &str, key: &[u8], value: &[u8]) -> restore::Row {
-    restore::Row { table: table.to_owned(), key: BASE64_STANDARD.encode(key), value: BASE64_STANDARD.encode(value) }
+pub fn restored_row(table: &str, key: &[u8], value: &[u8]) -> restore::EncodedRow {
+    restore::EncodedRow {
+        table: table.to_owned(),
+        key: BASE64_STANDARD.encode(key),
+        value: BASE64_STANDARD.encode(value),
+    }
 }

@@ -12,7 +12,7 @@ use futures_util::stream::{self, BoxStream};
 use ringmaster_protocol::batch::BatchedCopy;
 #[cfg(doc)]
 use ringmaster_protocol::batch::MAX_COPY_BYTES;
-use ringmaster_protocol::blob::Digests;
+use ringmaster_protocol::blob::BlobDigests;
 use ringmaster_protocol::safe_mode::LogPosition;
 use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, ServerUuid, Sha256};
 
@@ -38,14 +38,14 @@ pub struct StoredCopy {
 }
 
 /// The streamed bytes of a blob. An error ends the stream.
-pub type Body = BoxStream<'static, Result<Bytes, BlobError>>;
+pub type BlobStream = BoxStream<'static, Result<Bytes, BlobError>>;
 
 /// A copy that is being read.
 pub struct OpenCopy {
     /// The digest of the whole copy, as the server has recorded it. `None` for an empty range, and for small ranges
     /// from an earlier release.
     pub sha256: Option<Sha256>,
-    pub body: Body,
+    pub body: BlobStream,
 }
 
 /// Why a call to a file server failed.
@@ -92,7 +92,7 @@ pub struct PutCopy {
 
 /// A copy to be made from one server to another.
 #[derive(Clone, Debug)]
-pub struct CopyOrder {
+pub struct ServerCopyRequest {
     pub blob_id: BlobId,
     /// The id of the copy to be made.
     pub copy_id: CopyId,
@@ -106,9 +106,14 @@ pub struct CopyOrder {
 }
 
 /// The calls of a file server's blob store. Dropping a future or a stream ends the call.
-pub trait Blobs: Send + Sync + 'static {
+pub trait BlobClient: Send + Sync + 'static {
     /// Streams a new copy, and returns once it is durable.
-    fn put(&self, to: &ServerAddress, copy: PutCopy, body: Body) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
+    fn put(
+        &self,
+        to: &ServerAddress,
+        copy: PutCopy,
+        body: BlobStream,
+    ) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
     /// As [`BlobClient::put`], for a sender that hashes the body, so that the server need not. `digests` is awaited
     /// after the end of the body, and nothing is stored before that; `None` aborts the call. The error is `Corrupt` if
@@ -119,8 +124,8 @@ pub trait Blobs: Send + Sync + 'static {
         &self,
         to: &ServerAddress,
         copy: PutCopy,
-        body: Body,
-        digests: BoxFuture<'static, Option<Digests>>,
+        body: BlobStream,
+        digests: BoxFuture<'static, Option<BlobDigests>>,
     ) -> BoxFuture<'static, Result<StoredCopy, BlobError>> {
         let abort = stream::once(digests).filter_map(|digests| ready(digests.is_none().then(|| Err(cancelled()))));
         // Without a length the server waits for the end of the stream.
@@ -143,7 +148,7 @@ pub trait Blobs: Send + Sync + 'static {
     fn head(&self, at: &ServerAddress, blob_id: BlobId) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
     /// Makes `to` fetch a copy from another file server, and returns once it is verified and durable.
-    fn copy(&self, to: &ServerAddress, order: CopyOrder) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
+    fn copy(&self, to: &ServerAddress, order: ServerCopyRequest) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
     /// Makes the server verify every chunk of a copy of `size` bytes, and returns a receipt for its current epoch.
     /// Fails with `Missing` if it lacks that copy, and `Corrupt` if the copy is damaged. `bytes_per_second` limits the
@@ -176,8 +181,8 @@ pub trait Blobs: Send + Sync + 'static {
     /// Starts a scrub of all copies on the server, without waiting for it to finish.
     fn scrub(&self, at: &ServerAddress) -> BoxFuture<'static, Result<(), BlobError>>;
 
-    /// Sends the directory's log position, and returns the highest one that the server has received. `None` if the server
-    /// runs a release that stores none.
+    /// Sends the directory's log position, and returns the highest one that the server has received. `None` if the
+    /// server runs a release that stores none.
     fn exchange_position(
         &self,
         _at: &ServerAddress,

@@ -5,20 +5,20 @@ use std::time::Duration;
 use futures_util::stream::{self, Stream, TryStreamExt};
 use serde::{Deserialize, Serialize};
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::error::ClientError;
-use super::request::Request;
-use super::retry::Failure;
-use ringmaster_protocol::accounts::{LogIn, Signup};
+use super::request::DirectoryRequest;
+use super::retry::AttemptFailure;
+use ringmaster_protocol::accounts::{LoginRequest, SignupRequest};
 use ringmaster_protocol::api;
-use ringmaster_protocol::buckets::MarkedStat;
-use ringmaster_protocol::fs::{Posix, WithPosix};
+use ringmaster_protocol::buckets::EntryInfoWithAcl;
+use ringmaster_protocol::fs::{PosixInfo, WithPosix};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sharing;
 
 /// Selects a page of a listing.
 #[derive(Clone, Debug, Default)]
-pub struct Page {
+pub struct PageOptions {
     /// The `next_cursor` of the previous page.
     pub cursor: Option<String>,
     /// Maximum number of entries; `None` selects the server's default.
@@ -27,17 +27,17 @@ pub struct Page {
 
 #[derive(Deserialize)]
 struct PosixListing {
-    files: Vec<WithPosix<api::Stat>>,
+    files: Vec<WithPosix<api::EntryInfo>>,
     next_cursor: Option<String>,
 }
 
-impl Directory {
+impl DirectoryClient {
     /// Creates an account. A cluster's first account is its admin, and requires the setup code.
     ///
     /// # Errors
     /// `already_exists` if the name is taken, `forbidden` if the code or the invitation is wrong.
-    pub async fn signup(&self, signup: &Signup) -> Result<api::Account, ClientError> {
-        let request = Request::change("/signup", self.next_key(), signup)?.anonymous();
+    pub async fn signup(&self, signup: &SignupRequest) -> Result<api::AccountResponse, ClientError> {
+        let request = DirectoryRequest::change("/signup", self.next_key(), signup)?.anonymous();
         match self.call_json(&request).await {
             // Idempotency keys require a login. An attempt whose response was lost may have created the account, so the
             // signup counts as successful if the password works.
@@ -48,32 +48,41 @@ impl Directory {
                     // The session only tested the password. If logout fails, the session expires.
                     let _ = directory.logout().await;
                 }
-                Ok(api::Account { user_id, username: signup.username.clone() })
+                Ok(api::AccountResponse { user_id, username: signup.username.clone() })
             }
             result => result,
         }
     }
 
-    /// Opens a session. The token is for [`Directory::with_token`].
+    /// Opens a session. The token is for [`DirectoryClient::with_token`].
     ///
     /// # Errors
     /// `unauthenticated` if the name or the password is wrong.
-    pub async fn login(&self, username: &str, password: &str) -> Result<api::Login, ClientError> {
-        self.login_with(LogIn { username: username.to_owned(), password: password.to_owned(), new_password: None })
-            .await
+    pub async fn login(&self, username: &str, password: &str) -> Result<api::LoginResponse, ClientError> {
+        self.login_with(LoginRequest {
+            username: username.to_owned(),
+            password: password.to_owned(),
+            new_password: None,
+        })
+        .await
     }
 
     /// Opens a session with a one-time code and sets a new password.
     ///
     /// # Errors
     /// As [`Self::login`].
-    pub async fn login_by_code(&self, username: &str, code: &str, new: String) -> Result<api::Login, ClientError> {
+    pub async fn login_by_code(
+        &self,
+        username: &str,
+        code: &str,
+        new: String,
+    ) -> Result<api::LoginResponse, ClientError> {
         let (username, password) = (username.to_owned(), code.to_owned());
-        self.login_with(LogIn { username, password, new_password: Some(new) }).await
+        self.login_with(LoginRequest { username, password, new_password: Some(new) }).await
     }
 
-    async fn login_with(&self, login: LogIn) -> Result<api::Login, ClientError> {
-        self.call_json(&Request::change("/login", self.next_key(), &login)?.anonymous()).await
+    async fn login_with(&self, login: LoginRequest) -> Result<api::LoginResponse, ClientError> {
+        self.call_json(&DirectoryRequest::change("/login", self.next_key(), &login)?.anonymous()).await
     }
 
     /// Ends the session of this client's token.
@@ -81,7 +90,7 @@ impl Directory {
     /// # Errors
     /// `unauthenticated` if there is no session.
     pub async fn logout(&self) -> Result<(), ClientError> {
-        match self.nothing("/logout", &serde_json::json!({})).await {
+        match self.post_no_content("/logout", &serde_json::json!({})).await {
             // An attempt whose response was lost ended the session.
             Err(error) if error.after_unknown && error.code() == Some(Code::Unauthenticated) => Ok(()),
             result => result,
@@ -90,56 +99,59 @@ impl Directory {
 
     /// # Errors
     /// Refused if the caller does not own the file, or the user does not exist.
-    pub async fn share(&self, share: &sharing::Share) -> Result<sharing::Granted, ClientError> {
-        self.call_json(&Request::change("/share", self.next_key(), share)?).await
+    pub async fn share(&self, share: &sharing::ShareRequest) -> Result<sharing::ShareResponse, ClientError> {
+        self.call_json(&DirectoryRequest::change("/share", self.next_key(), share)?).await
     }
 
     /// # Errors
     /// Refused if the caller does not own the file.
-    pub async fn unshare(&self, unshare: &sharing::Unshare) -> Result<(), ClientError> {
-        self.nothing("/unshare", unshare).await
+    pub async fn unshare(&self, unshare: &sharing::UnshareRequest) -> Result<(), ClientError> {
+        self.post_no_content("/unshare", unshare).await
     }
 
     /// Lists the shares of a file or directory, including those of its ancestors.
     ///
     /// # Errors
     /// Refused if the caller is not the owner.
-    pub async fn shares(&self, file: &api::FileName) -> Result<sharing::Shares, ClientError> {
-        self.call_json(&Request::get("/share").file(file)).await
+    pub async fn shares(&self, file: &api::FileSelector) -> Result<sharing::ShareList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/share").file(file)).await
     }
 
     /// One page of the entries shared with the user.
     ///
     /// # Errors
     /// As every call.
-    pub async fn shared(&self, page: &Page) -> Result<api::Listing, ClientError> {
-        self.call_json(&Request::get("/shared").page(page)).await
+    pub async fn shared(&self, page: &PageOptions) -> Result<api::EntryList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/shared").page(page)).await
     }
 
     /// Lists the shares that the user has not yet accepted or declined.
     ///
     /// # Errors
     /// As every call.
-    pub async fn waiting_shares(&self) -> Result<sharing::WaitingShares, ClientError> {
-        self.call_json(&Request::get("/shares/waiting")).await
+    pub async fn waiting_shares(&self) -> Result<sharing::PendingShareList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/shares/waiting")).await
     }
 
     /// # Errors
     /// `not_found` if no share with that id is pending.
-    pub async fn answer_share(&self, answer: &sharing::AnswerShare) -> Result<(), ClientError> {
-        self.nothing("/shares/answer", answer).await
+    pub async fn answer_share(&self, answer: &sharing::ShareDecisionRequest) -> Result<(), ClientError> {
+        self.post_no_content("/shares/answer", answer).await
     }
 
     /// One page of the user's own and shared entries whose path starts with `prefix`.
     ///
     /// # Errors
     /// As every call.
-    pub async fn all(&self, prefix: Option<&str>, page: &Page) -> Result<api::Listing, ClientError> {
-        self.call_json(&Request::get("/all").query_opt("prefix", prefix).page(page)).await
+    pub async fn all(&self, prefix: Option<&str>, page: &PageOptions) -> Result<api::EntryList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/all").query_opt("prefix", prefix).page(page)).await
     }
 
     /// Streams the user's own and shared entries, fetching pages on demand.
-    pub fn all_entries(&self, prefix: Option<String>) -> impl Stream<Item = Result<api::Stat, ClientError>> + use<> {
+    pub fn all_entries(
+        &self,
+        prefix: Option<String>,
+    ) -> impl Stream<Item = Result<api::EntryInfo, ClientError>> + use<> {
         let directory = self.clone();
         entries(move |page| {
             let (directory, prefix) = (directory.clone(), prefix.clone());
@@ -151,8 +163,8 @@ impl Directory {
     ///
     /// # Errors
     /// Refused if the entry is not a directory.
-    pub async fn list(&self, directory: &api::FileName, page: &Page) -> Result<api::Listing, ClientError> {
-        self.call_json(&Request::get("/list").file(directory).page(page)).await
+    pub async fn list(&self, directory: &api::FileSelector, page: &PageOptions) -> Result<api::EntryList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/list").file(directory).page(page)).await
     }
 
     /// One page of the entries at any depth below `directory` whose names contain `text`, ignoring case and Unicode
@@ -162,15 +174,18 @@ impl Directory {
     /// As for [`Self::list`], and when `text` is empty or longer than 1,024 bytes.
     pub async fn search(
         &self,
-        directory: &api::FileName,
+        directory: &api::FileSelector,
         text: &str,
-        page: &Page,
-    ) -> Result<api::Listing, ClientError> {
-        self.call_json(&Request::get("/search").file(directory).query("q", text).page(page)).await
+        page: &PageOptions,
+    ) -> Result<api::EntryList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/search").file(directory).query("q", text).page(page)).await
     }
 
     /// Streams a directory's children, fetching pages on demand.
-    pub fn list_entries(&self, name: api::FileName) -> impl Stream<Item = Result<api::Stat, ClientError>> + use<> {
+    pub fn list_entries(
+        &self,
+        name: api::FileSelector,
+    ) -> impl Stream<Item = Result<api::EntryInfo, ClientError>> + use<> {
         let directory = self.clone();
         entries(move |page| {
             let (directory, name) = (directory.clone(), name.clone());
@@ -181,13 +196,13 @@ impl Directory {
     /// Like [`Self::list_entries`], with the POSIX attributes of the entries that have some.
     pub fn list_with_posix(
         &self,
-        name: &api::FileName,
-    ) -> impl Stream<Item = Result<(api::Stat, Option<Posix>), ClientError>> + use<> {
-        let first = (self.clone(), Request::get("/list").file(name), Some(Page::default()));
+        name: &api::FileSelector,
+    ) -> impl Stream<Item = Result<(api::EntryInfo, Option<PosixInfo>), ClientError>> + use<> {
+        let first = (self.clone(), DirectoryRequest::get("/list").file(name), Some(PageOptions::default()));
         stream::try_unfold(first, |(directory, request, page)| async move {
             let Some(page) = page else { return Ok::<_, ClientError>(None) };
             let listing: PosixListing = directory.call_json(&request.clone().page(&page)).await?;
-            let next = listing.next_cursor.map(|cursor| Page { cursor: Some(cursor), limit: None });
+            let next = listing.next_cursor.map(|cursor| PageOptions { cursor: Some(cursor), limit: None });
             let files = listing.files.into_iter().map(|file| Ok((file.entry, file.posix)));
             Ok(Some((stream::iter(files), (directory, request, next))))
         })
@@ -198,96 +213,103 @@ impl Directory {
     ///
     /// # Errors
     /// As for [`Self::stat`].
-    pub async fn stat_with_posix(&self, file: &api::FileName) -> Result<(MarkedStat, Option<Posix>), ClientError> {
-        let found: WithPosix<MarkedStat> = self.call_json(&Request::get("/stat").file(file)).await?;
+    pub async fn stat_with_posix(
+        &self,
+        file: &api::FileSelector,
+    ) -> Result<(EntryInfoWithAcl, Option<PosixInfo>), ClientError> {
+        let found: WithPosix<EntryInfoWithAcl> = self.call_json(&DirectoryRequest::get("/stat").file(file)).await?;
         Ok((found.entry, found.posix))
     }
 
     /// # Errors
     /// `not_found` if the entry does not exist or is not visible to the caller.
-    pub async fn stat(&self, file: &api::FileName) -> Result<api::Stat, ClientError> {
-        self.call_json(&Request::get("/stat").file(file)).await
+    pub async fn stat(&self, file: &api::FileSelector) -> Result<api::EntryInfo, ClientError> {
+        self.call_json(&DirectoryRequest::get("/stat").file(file)).await
     }
 
     /// # Errors
     /// `already_exists` if the path is taken.
-    pub async fn mkdir(&self, mkdir: &api::Mkdir) -> Result<api::Stat, ClientError> {
-        self.call_json(&Request::change("/mkdir", self.next_key(), mkdir)?).await
+    pub async fn mkdir(&self, mkdir: &api::MkdirRequest) -> Result<api::EntryInfo, ClientError> {
+        self.call_json(&DirectoryRequest::change("/mkdir", self.next_key(), mkdir)?).await
     }
 
     /// Moves or renames an entry.
     ///
     /// # Errors
     /// Refused if the target exists or the file is locked.
-    pub async fn rename(&self, rename: &api::Move) -> Result<api::Stat, ClientError> {
-        self.call_json(&Request::change("/move", self.next_key(), rename)?).await
+    pub async fn rename(&self, rename: &api::MoveRequest) -> Result<api::EntryInfo, ClientError> {
+        self.call_json(&DirectoryRequest::change("/move", self.next_key(), rename)?).await
     }
 
     /// # Errors
     /// Refused with `not_empty` for a directory with children without `recursive`.
-    pub async fn delete(&self, delete: &api::Delete) -> Result<(), ClientError> {
-        self.nothing("/delete", delete).await
+    pub async fn delete(&self, delete: &api::DeleteRequest) -> Result<(), ClientError> {
+        self.post_no_content("/delete", delete).await
     }
 
     /// # Errors
     /// `locked` if the file is already locked, even by the caller.
-    pub async fn lock(&self, file: &api::FileName, ttl: Option<Duration>) -> Result<api::Locked, ClientError> {
-        let body = api::Lock { file: file.clone(), ttl_ms: ttl.map(milliseconds), depth: None };
-        self.call_json(&Request::change("/lock", self.next_key(), &body)?).await
+    pub async fn lock(
+        &self,
+        file: &api::FileSelector,
+        ttl: Option<Duration>,
+    ) -> Result<api::LockResponse, ClientError> {
+        let body = api::LockRequest { file: file.clone(), ttl_ms: ttl.map(milliseconds), depth: None };
+        self.call_json(&DirectoryRequest::change("/lock", self.next_key(), &body)?).await
     }
 
     /// # Errors
     /// `locked` if the token does not belong to an active lock.
-    pub async fn renew(&self, lock_token: &str, ttl: Option<Duration>) -> Result<api::Locked, ClientError> {
-        let body = api::Renew { lock_token: Some(lock_token.to_owned()), ttl_ms: ttl.map(milliseconds) };
-        self.call_json(&Request::change("/renew", self.next_key(), &body)?).await
+    pub async fn renew(&self, lock_token: &str, ttl: Option<Duration>) -> Result<api::LockResponse, ClientError> {
+        let body = api::RenewLockRequest { lock_token: Some(lock_token.to_owned()), ttl_ms: ttl.map(milliseconds) };
+        self.call_json(&DirectoryRequest::change("/renew", self.next_key(), &body)?).await
     }
 
     /// # Errors
     /// As [`Self::renew`].
     pub async fn unlock(&self, lock_token: &str) -> Result<(), ClientError> {
-        self.nothing("/unlock", &api::Unlock { lock_token: Some(lock_token.to_owned()) }).await
+        self.post_no_content("/unlock", &api::UnlockRequest { lock_token: Some(lock_token.to_owned()) }).await
     }
 
     /// Breaks another user's lock. Allowed for the owner of the tree and for admins.
     ///
     /// # Errors
     /// `not_found` if there is no lock.
-    pub async fn break_lock(&self, file: &api::FileName) -> Result<(), ClientError> {
-        self.nothing("/locks/break", &api::BreakLock { file: file.clone() }).await
+    pub async fn break_lock(&self, file: &api::FileSelector) -> Result<(), ClientError> {
+        self.post_no_content("/locks/break", &api::BreakLockRequest { file: file.clone() }).await
     }
 
     /// The caller's own locks, without their tokens.
     ///
     /// # Errors
     /// As every call.
-    pub async fn locks(&self) -> Result<api::HeldLocks, ClientError> {
-        self.call_json(&Request::get("/locks")).await
+    pub async fn locks(&self) -> Result<api::HeldLockList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/locks")).await
     }
 
     /// # Errors
     /// As every call.
-    pub async fn cluster(&self) -> Result<api::Cluster, ClientError> {
-        self.call_json(&Request::get("/cluster")).await
+    pub async fn cluster(&self) -> Result<api::ClusterResponse, ClientError> {
+        self.call_json(&DirectoryRequest::get("/cluster")).await
     }
 
     /// # Errors
     /// As every call.
-    pub async fn ring(&self) -> Result<api::Ring, ClientError> {
-        self.call_json(&Request::get("/ring")).await
+    pub async fn ring(&self) -> Result<api::RingInfo, ClientError> {
+        self.call_json(&DirectoryRequest::get("/ring")).await
     }
 
     /// # Errors
     /// As every call.
-    pub async fn replication(&self) -> Result<api::Replication, ClientError> {
-        self.call_json(&Request::get("/replication")).await
+    pub async fn replication(&self) -> Result<api::ReplicationResponse, ClientError> {
+        self.call_json(&DirectoryRequest::get("/replication")).await
     }
 
-    /// Checks that a node is alive, without retries, which would hide a failure. Use [`Directory::at`] to select the
-    /// node.
+    /// Checks that a node is alive, without retries, which would hide a failure. Use [`DirectoryClient::at`] to select
+    /// the node.
     ///
     /// # Errors
-    /// [`super::ErrorKind::Unavailable`] if the node is not alive.
+    /// [`super::ClientErrorKind::Unavailable`] if the node is not alive.
     pub async fn healthz(&self) -> Result<(), ClientError> {
         self.probe("/healthz").await
     }
@@ -295,52 +317,55 @@ impl Directory {
     /// Checks, without retries, that a node knows a leader, has applied the log and can write.
     ///
     /// # Errors
-    /// [`super::ErrorKind::Unavailable`] if the node is not ready.
+    /// [`super::ClientErrorKind::Unavailable`] if the node is not ready.
     pub async fn readyz(&self) -> Result<(), ClientError> {
         self.probe("/readyz").await
     }
 
     async fn probe(&self, path: &'static str) -> Result<(), ClientError> {
-        let node = self.wire.nodes.choose(false);
-        match self.whole_attempt(&node, &Request::get(path).anonymous(), self.wire.limits.answer, 0).await {
+        let node = self.transport.nodes.choose(false);
+        match self
+            .attempt_buffered(&node, &DirectoryRequest::get(path).anonymous(), self.transport.limits.answer, 0)
+            .await
+        {
             Ok(_) => Ok(()),
-            Err(Failure::Final(error)) => Err(error),
+            Err(AttemptFailure::Final(error)) => Err(error),
             Err(
-                Failure::Unreachable { cause }
-                | Failure::BrokeOff { cause }
-                | Failure::NotNow { cause, .. }
-                | Failure::Unknown { cause, .. },
+                AttemptFailure::Unreachable { cause }
+                | AttemptFailure::Interrupted { cause }
+                | AttemptFailure::Unavailable { cause, .. }
+                | AttemptFailure::Unknown { cause, .. },
             ) => {
-                self.wire.nodes.failed(&node, false);
+                self.transport.nodes.failed(&node, false);
                 Err(ClientError::unavailable(cause))
             }
         }
     }
 
     /// Sends a change whose response is 204 No Content.
-    pub(super) async fn nothing(&self, path: &'static str, body: &impl Serialize) -> Result<(), ClientError> {
-        self.call(&Request::change(path, self.next_key(), body)?).await.map(drop)
+    pub(super) async fn post_no_content(&self, path: &'static str, body: &impl Serialize) -> Result<(), ClientError> {
+        self.call(&DirectoryRequest::change(path, self.next_key(), body)?).await.map(drop)
     }
 }
 
-impl Request {
-    pub(super) fn page(self, page: &Page) -> Self {
+impl DirectoryRequest {
+    pub(super) fn page(self, page: &PageOptions) -> Self {
         self.query_opt("cursor", page.cursor.as_deref()).query_opt("limit", page.limit)
     }
 }
 
 /// The entries of all pages, in order.
-fn entries<F, P>(fetch: F) -> impl Stream<Item = Result<api::Stat, ClientError>>
+fn entries<F, P>(fetch: F) -> impl Stream<Item = Result<api::EntryInfo, ClientError>>
 where
-    F: Fn(Page) -> P,
-    P: Future<Output = Result<api::Listing, ClientError>>,
+    F: Fn(PageOptions) -> P,
+    P: Future<Output = Result<api::EntryList, ClientError>>,
 {
-    stream::try_unfold(Some(Page::default()), move |page| {
+    stream::try_unfold(Some(PageOptions::default()), move |page| {
         let fetching = page.map(&fetch);
         async move {
             let Some(fetching) = fetching else { return Ok(None) };
             let listing = fetching.await?;
-            let next = listing.next_cursor.map(|cursor| Page { cursor: Some(cursor), limit: None });
+            let next = listing.next_cursor.map(|cursor| PageOptions { cursor: Some(cursor), limit: None });
             Ok(Some((stream::iter(listing.files.into_iter().map(Ok)), next)))
         }
     })

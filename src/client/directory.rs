@@ -12,20 +12,20 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use url::Url;
 
-use super::attempt::Wire;
+use super::attempt::ClientTransport;
 use super::error::ClientError;
-use super::nodes::{Chosen, Nodes};
-use super::request::{Request, RequestBody};
-use super::response::Answer;
-use super::retry::{Failure, Limits};
+use super::nodes::{NodeSelector, SelectedNode};
+use super::request::{DirectoryRequest, RequestBody};
+use super::response::BufferedResponse;
+use super::retry::{AttemptFailure, ClientTimeouts};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::host;
-use ringmaster_trust::{Credentials, Expected, HttpClient, Members};
+use ringmaster_trust::{ExpectedPeer, HttpClient, MemberClients, MemberCredentials};
 
 /// How long finding the leader may take before a change goes to any node, which forwards it.
-const DISCOVERY_LIMIT: Duration = Duration::from_secs(2);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of nodes queried to find the leader.
-const NODES_ASKED: usize = 3;
+const MAX_DISCOVERY_ATTEMPTS: usize = 3;
 
 /// A user's access to one cluster. Cheap to clone; clones share connections and what is known about the nodes.
 ///
@@ -33,29 +33,29 @@ const NODES_ASKED: usize = 3;
 /// accepts changes, so a stale leader only costs an extra hop. Uploads and downloads hold one chunk in memory, whatever
 /// the file size.
 #[derive(Clone)]
-pub struct Directory {
-    pub(super) wire: Wire,
+pub struct DirectoryClient {
+    pub(super) transport: ClientTransport,
     pub(super) clock: SharedClock,
     /// If set, the idempotency key of every change, instead of a random one.
     key: Option<String>,
-    learns: bool,
+    discovers_nodes: bool,
 }
 
-impl Directory {
-    /// A client of the cluster of which `urls` are nodes. It discovers the other nodes with its first change, and sends the
-    /// token to one of them only after that node has proven its membership.
+impl DirectoryClient {
+    /// A client of the cluster of which `urls` are nodes. It discovers the other nodes with its first change, and sends
+    /// the token to one of them only after that node has proven its membership.
     ///
     /// # Errors
     /// If a URL is not `http://host:port` or `https://host:port`, or the token is malformed.
     pub fn new(urls: Vec<Url>, token: Option<String>) -> Result<Self, ClientError> {
-        Self::with_limits(urls, token, Limits::default())
+        Self::with_limits(urls, token, ClientTimeouts::default())
     }
 
     /// As [`Self::new`], with other deadlines.
     ///
     /// # Errors
     /// As [`Self::new`].
-    pub fn with_limits(urls: Vec<Url>, token: Option<String>, limits: Limits) -> Result<Self, ClientError> {
+    pub fn with_limits(urls: Vec<Url>, token: Option<String>, limits: ClientTimeouts) -> Result<Self, ClientError> {
         Self::with_authority(urls, token, limits, None)
     }
 
@@ -66,14 +66,14 @@ impl Directory {
     pub fn with_authority(
         urls: Vec<Url>,
         token: Option<String>,
-        limits: Limits,
+        limits: ClientTimeouts,
         ca_file: Option<&Path>,
     ) -> Result<Self, ClientError> {
         let clock = SharedClock::system();
         let http =
             if host::is_simulated() { HttpClient::simulated() } else { users_client(ca_file, limits.connect)?.into() };
-        let wire = Wire::new(http, Nodes::new(urls, true, clock.clone())?, limits);
-        Self { wire, clock, key: None, learns: true }.with_token(token)
+        let transport = ClientTransport::new(http, NodeSelector::new(urls, true, clock.clone())?, limits);
+        Self { transport, clock, key: None, discovers_nodes: true }.with_token(token)
     }
 
     /// A client that authenticates as a cluster member. `urls` are the directory nodes' member addresses; no others are
@@ -81,17 +81,21 @@ impl Directory {
     ///
     /// # Errors
     /// If a URL is not `https://host:port`.
-    pub fn of_member(urls: Vec<Url>, credentials: Credentials, limits: Limits) -> Result<Self, ClientError> {
+    pub fn of_member(
+        urls: Vec<Url>,
+        credentials: MemberCredentials,
+        limits: ClientTimeouts,
+    ) -> Result<Self, ClientError> {
         let clock = SharedClock::system();
         let connect = limits.connect;
-        let members = Members::new(credentials, move |client| {
+        let members = MemberClients::new(credentials, move |client| {
             client.retry(reqwest::retry::never()).connect_timeout(connect).tcp_nodelay(true)
         });
         let http = members
-            .client(Expected::AnyDirectory)
+            .client(ExpectedPeer::AnyDirectory)
             .map_err(|error| ClientError::usage(format!("cannot create an HTTP client: {error:#}")))?;
-        let wire = Wire::new(http, Nodes::new(urls, false, clock.clone())?, limits);
-        Ok(Self { wire, clock, key: None, learns: false })
+        let transport = ClientTransport::new(http, NodeSelector::new(urls, false, clock.clone())?, limits);
+        Ok(Self { transport, clock, key: None, discovers_nodes: false })
     }
 
     /// Replaces the token. `None` makes the client anonymous.
@@ -99,7 +103,7 @@ impl Directory {
     /// # Errors
     /// When the token has characters that no header can carry.
     pub fn with_token(mut self, token: Option<String>) -> Result<Self, ClientError> {
-        self.wire.token = match token {
+        self.transport.token = match token {
             None => None,
             Some(token) => {
                 let mut value = HeaderValue::from_str(&format!("Bearer {token}"))
@@ -117,7 +121,7 @@ impl Directory {
         let encoded = BASE64_STANDARD.encode(format!("{access_key}:{secret_key}"));
         let mut value = HeaderValue::from_str(&format!("Basic {encoded}")).expect("base64 is valid in a header");
         value.set_sensitive(true);
-        self.wire.token = Some(value);
+        self.transport.token = Some(value);
         self
     }
 
@@ -133,8 +137,12 @@ impl Directory {
     /// # Errors
     /// If the URL is not `http://host:port` or `https://host:port`.
     pub fn at(&self, url: Url) -> Result<Self, ClientError> {
-        let nodes = Arc::new(Nodes::new(vec![url], false, self.clock.clone())?);
-        Ok(Self { wire: Wire { nodes, ..self.wire.clone() }, learns: false, ..self.clone() })
+        let nodes = Arc::new(NodeSelector::new(vec![url], false, self.clock.clone())?);
+        Ok(Self {
+            transport: ClientTransport { nodes, ..self.transport.clone() },
+            discovers_nodes: false,
+            ..self.clone()
+        })
     }
 
     pub(super) fn next_key(&self) -> String {
@@ -143,73 +151,84 @@ impl Directory {
 
     /// Sends a request, retrying until it succeeds, fails permanently or runs out of time.
     #[inline(never)]
-    pub(super) fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Answer, ClientError>> {
+    pub(super) fn call<'a>(
+        &'a self,
+        request: &'a DirectoryRequest,
+    ) -> BoxFuture<'a, Result<BufferedResponse, ClientError>> {
         Box::pin(async move {
-            let mut attempts = self.wire.attempts(&self.clock, request.key.clone());
+            let mut attempts = self.transport.attempts(&self.clock, request.key.clone());
             loop {
                 let node = self.node_for(request, attempts.remaining()).await;
-                let began = Instant::now();
-                let limit = attempts.limit();
-                let attempt = self.whole_attempt(&node, request, limit, attempts.broken()).await;
-                let failure = match self.wire.noted(&node, attempt) {
-                    Ok(answer) => return Ok(answer),
+                let started = Instant::now();
+                let timeout = attempts.limit();
+                let attempt = self.attempt_buffered(&node, request, timeout, attempts.interruptions()).await;
+                let failure = match self.transport.record_result(&node, attempt) {
+                    Ok(response) => return Ok(response),
                     Err(failure) => failure,
                 };
                 if matches!(request.body, RequestBody::Source(_)) {
-                    attempts.extend(began.elapsed());
+                    attempts.extend(started.elapsed());
                 }
-                attempts.after(failure).await?;
+                attempts.wait_to_retry(failure).await?;
             }
         })
     }
 
-    pub(super) async fn call_json<T: DeserializeOwned>(&self, request: &Request) -> Result<T, ClientError> {
+    pub(super) async fn call_json<T: DeserializeOwned>(&self, request: &DirectoryRequest) -> Result<T, ClientError> {
         self.call(request).await?.json()
     }
 
     /// Makes one attempt and reads the complete response.
-    pub(super) async fn whole_attempt(
+    pub(super) async fn attempt_buffered(
         &self,
-        node: &Chosen,
-        request: &Request,
-        limit: Duration,
-        breaks: u32,
-    ) -> Result<Answer, Failure> {
-        let response = self.wire.attempt(node, request, limit, breaks).await?;
-        Answer::read(&node.url, response, limit).await
+        node: &SelectedNode,
+        request: &DirectoryRequest,
+        timeout: Duration,
+        interruptions: u32,
+    ) -> Result<BufferedResponse, AttemptFailure> {
+        let response = self.transport.attempt(node, request, timeout, interruptions).await?;
+        BufferedResponse::read(&node.url, response, timeout).await
     }
 
     /// Chooses the node for the next attempt. Changes go to the leader if it can be discovered.
-    pub(super) async fn node_for(&self, request: &Request, remaining: Duration) -> Chosen {
+    pub(super) async fn node_for(&self, request: &DirectoryRequest, remaining: Duration) -> SelectedNode {
         let prefer_leader = request.key.is_some();
-        if prefer_leader && self.learns && self.wire.token.is_some() && !self.wire.nodes.leader_known() {
-            self.discover(DISCOVERY_LIMIT.min(remaining)).await;
+        if prefer_leader
+            && self.discovers_nodes
+            && self.transport.token.is_some()
+            && !self.transport.nodes.leader_known()
+        {
+            self.discover(DISCOVERY_TIMEOUT.min(remaining)).await;
         }
-        self.wire.nodes.choose(prefer_leader || request.prefers_leader)
+        self.transport.nodes.choose(prefer_leader || request.prefers_leader)
     }
 
     /// Queries a few nodes in sequence until one reports the leader.
-    async fn discover(&self, limit: Duration) {
-        let deadline = Instant::now() + limit;
-        for _ in 0..NODES_ASKED {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+    async fn discover(&self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
+        for _ in 0..MAX_DISCOVERY_ATTEMPTS {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return;
             }
-            let node = self.wire.nodes.choose(false);
-            match self.whole_attempt(&node, &Request::get("/cluster"), left, 0).await {
-                Ok(answer) => {
-                    let Some(cluster) = self.learn_from(&node, &answer) else { return };
-                    if cluster.leader_id.is_some() || !self.wire.nodes.are_several() {
+            let node = self.transport.nodes.choose(false);
+            match self.attempt_buffered(&node, &DirectoryRequest::get("/cluster"), remaining, 0).await {
+                Ok(response) => {
+                    let Some(cluster) = self.learn_from(&node, &response) else { return };
+                    if cluster.leader_id.is_some() || !self.transport.nodes.has_multiple() {
                         return;
                     }
-                    self.wire.nodes.pass_on(&node);
+                    self.transport.nodes.advance_past(&node);
                 }
                 // The call itself will report a refusal, such as an expired token. A node that cannot name the leader
                 // now may still serve the call.
-                Err(Failure::Final(_) | Failure::NotNow { .. }) => return,
-                Err(failure @ (Failure::Unreachable { .. } | Failure::BrokeOff { .. } | Failure::Unknown { .. })) => {
-                    self.wire.nodes.failed(&node, failure.is_silence());
+                Err(AttemptFailure::Final(_) | AttemptFailure::Unavailable { .. }) => return,
+                Err(
+                    failure @ (AttemptFailure::Unreachable { .. }
+                    | AttemptFailure::Interrupted { .. }
+                    | AttemptFailure::Unknown { .. }),
+                ) => {
+                    self.transport.nodes.failed(&node, failure.is_unresponsive());
                 }
             }
         }
@@ -219,7 +238,7 @@ impl Directory {
 fn users_client(ca_file: Option<&Path>, connect_timeout: Duration) -> Result<reqwest::Client, ClientError> {
     // No proxy: a token in plain HTTP must only reach the cluster's nodes. No automatic redirects: each needs the body
     // reopened and the token replaced by a ticket. No automatic retries: this client makes its own.
-    ringmaster_trust::for_users(ca_file)
+    ringmaster_trust::user_client_builder(ca_file)
         .map_err(|error| ClientError::usage(format!("{error:#}")))?
         .retry(reqwest::retry::never())
         .connect_timeout(connect_timeout)
@@ -230,8 +249,8 @@ fn users_client(ca_file: Option<&Path>, connect_timeout: Duration) -> Result<req
         .map_err(|error| ClientError::usage(format!("cannot create an HTTP client: {error}")))
 }
 
-impl fmt::Debug for Directory {
+impl fmt::Debug for DirectoryClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Directory").field("nodes", &self.wire.nodes).finish_non_exhaustive()
+        f.debug_struct("Directory").field("nodes", &self.transport.nodes).finish_non_exhaustive()
     }
 }

@@ -7,11 +7,11 @@ use http::{HeaderMap, HeaderName};
 use reqwest::Response;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::error::ClientError;
-use super::request::Request;
-use super::retry::{Attempts, Failure};
-use ringmaster_platform::hashing::Hasher;
+use super::request::DirectoryRequest;
+use super::retry::{AttemptFailure, CallAttempts};
+use ringmaster_platform::hashing::Sha256Hasher;
 use ringmaster_protocol::api;
 use ringmaster_types::Sha256;
 
@@ -33,7 +33,7 @@ pub struct ReadOptions {
 
 /// The result of a completed download.
 #[derive(Clone, Debug)]
-pub struct Downloaded {
+pub struct DownloadSummary {
     pub head: ReadHead,
     /// How many bytes were written.
     pub bytes: u64,
@@ -54,14 +54,14 @@ pub struct ReadHead {
 }
 
 /// The state of a download across all attempts.
-struct Received {
+struct DownloadProgress {
     /// The file offset of the next byte.
     offset: u64,
-    hasher: Option<Hasher>,
+    hasher: Option<Sha256Hasher>,
     head: Option<ReadHead>,
 }
 
-impl Directory {
+impl DirectoryClient {
     /// Reads a file into `to`, in constant memory. An interrupted stream resumes on another node at the same offset and
     /// version. A full read is checked against the digest only after `to` has received the data, so do not use the data
     /// until this returns.
@@ -70,61 +70,62 @@ impl Directory {
     /// `version_conflict` if the file was replaced between two attempts.
     pub async fn read<W: AsyncWrite + Unpin>(
         &self,
-        file: &api::FileName,
+        file: &api::FileSelector,
         options: &ReadOptions,
         to: &mut W,
-    ) -> Result<Downloaded, ClientError> {
-        let whole = options.from == 0 && options.to.is_none();
-        let mut received = Received { offset: options.from, hasher: whole.then(Hasher::new), head: None };
-        let mut attempts = self.wire.attempts(&self.clock, None);
+    ) -> Result<DownloadSummary, ClientError> {
+        let is_full_read = options.from == 0 && options.to.is_none();
+        let mut received =
+            DownloadProgress { offset: options.from, hasher: is_full_read.then(Sha256Hasher::new), head: None };
+        let mut attempts = self.transport.attempts(&self.clock, None);
         loop {
             let before = received.offset;
-            let result = self.read_on(file, options, &mut received, &attempts, to).await;
+            let result = self.resume_read(file, options, &mut received, &attempts, to).await;
             if received.offset > before {
                 attempts.progressed();
             }
             match result {
                 Ok(()) => break,
-                Err(failure) => attempts.after(failure).await?,
+                Err(failure) => attempts.wait_to_retry(failure).await?,
             }
         }
         to.flush().await.map_err(|error| ClientError::local("cannot write the downloaded data", &error))?;
         let head = received.head.unwrap_or_default();
         let digest = received.hasher.map(|hasher| hasher.finish());
-        if let (Some(got), Some(wanted)) = (digest, head.sha256)
-            && got != wanted
+        if let (Some(actual), Some(expected)) = (digest, head.sha256)
+            && actual != expected
         {
             return Err(ClientError::untrusted(format!(
-                "the downloaded data is corrupt (its SHA-256 is {got}, expected {wanted}): discard it and download the \
+                "the downloaded data is corrupt (its SHA-256 is {actual}, expected {expected}): discard it and download the \
                  file again"
             )));
         }
         let verified = digest.is_some() && head.sha256.is_some();
-        Ok(Downloaded { bytes: received.offset - options.from, head, verified })
+        Ok(DownloadSummary { bytes: received.offset - options.from, head, verified })
     }
 
     /// Returns the metadata that `/read` reports, without the data.
     ///
     /// # Errors
     /// As [`Self::read`].
-    pub async fn read_head(&self, file: &api::FileName) -> Result<ReadHead, ClientError> {
-        let answer = self.call(&Request::head("/read").file(file)).await?;
-        Ok(ReadHead::of(&answer.headers))
+    pub async fn read_head(&self, file: &api::FileSelector) -> Result<ReadHead, ClientError> {
+        let response = self.call(&DirectoryRequest::head("/read").file(file)).await?;
+        Ok(ReadHead::from_headers(&response.headers))
     }
 
     /// One attempt from where the last one stopped.
-    async fn read_on<W: AsyncWrite + Unpin>(
+    async fn resume_read<W: AsyncWrite + Unpin>(
         &self,
-        file: &api::FileName,
+        file: &api::FileSelector,
         options: &ReadOptions,
-        received: &mut Received,
-        attempts: &Attempts<'_>,
+        received: &mut DownloadProgress,
+        attempts: &CallAttempts<'_>,
         to: &mut W,
-    ) -> Result<(), Failure> {
-        let mut request = Request::get("/read").file(file).query_opt("version", options.version);
+    ) -> Result<(), AttemptFailure> {
+        let mut request = DirectoryRequest::get("/read").file(file).query_opt("version", options.version);
         let pinned = received.head.as_ref().and_then(|head| head.etag.as_ref()).or(options.if_match.as_ref());
         if let Some(etag) = pinned {
-            request.set(IF_MATCH, etag).map_err(Failure::Final)?;
+            request.set(IF_MATCH, etag).map_err(AttemptFailure::Final)?;
         }
         if options.to.is_some_and(|end| end <= received.offset) {
             return Ok(());
@@ -132,16 +133,16 @@ impl Directory {
         let ranged = received.offset > 0 || options.to.is_some();
         if ranged {
             let end = options.to.map(|end| (end - 1).to_string()).unwrap_or_default();
-            request.set(RANGE, &format!("bytes={}-{end}", received.offset)).map_err(Failure::Final)?;
+            request.set(RANGE, &format!("bytes={}-{end}", received.offset)).map_err(AttemptFailure::Final)?;
         }
 
         let node = self.node_for(&request, attempts.remaining()).await;
         let limit = attempts.limit();
-        let result = match self.wire.attempt(&node, &request, limit, 0).await {
+        let result = match self.transport.attempt(&node, &request, limit, 0).await {
             Ok(response) => self.stream(&node.url, response, options, received, to).await,
             Err(failure) => Err(failure),
         };
-        self.wire.noted(&node, result)
+        self.transport.record_result(&node, result)
     }
 
     /// Writes one response body to `to`.
@@ -150,19 +151,19 @@ impl Directory {
         node: &url::Url,
         mut response: Response,
         options: &ReadOptions,
-        received: &mut Received,
+        received: &mut DownloadProgress,
         to: &mut W,
-    ) -> Result<(), Failure> {
-        let broke_off = |cause: String| Failure::Unknown { cause: format!("{node}: {cause}"), silent: true };
-        let head = ReadHead::of(response.headers());
-        let start = start_of(&response).map_err(broke_off)?;
+    ) -> Result<(), AttemptFailure> {
+        let interrupted = |cause: String| AttemptFailure::Unknown { cause: format!("{node}: {cause}"), silent: true };
+        let head = ReadHead::from_headers(response.headers());
+        let start = start_of(&response).map_err(interrupted)?;
         if start > received.offset {
-            return Err(broke_off(format!("the response starts at byte {start} instead of {}", received.offset)));
+            return Err(interrupted(format!("the response starts at byte {start} instead of {}", received.offset)));
         }
         if let Some(first) = &received.head
             && first.etag != head.etag
         {
-            return Err(Failure::Final(ClientError::untrusted(
+            return Err(AttemptFailure::Final(ClientError::untrusted(
                 "the file was replaced during the download: download it again",
             )));
         }
@@ -174,29 +175,29 @@ impl Directory {
         loop {
             let at = received.offset;
             let next = async {
-                match tokio::time::timeout(self.wire.limits.stall, response.chunk()).await {
+                match tokio::time::timeout(self.transport.limits.stall, response.chunk()).await {
                     Ok(Ok(chunk)) => Ok(chunk),
-                    Ok(Err(_)) => Err(broke_off(format!("the stream was interrupted at byte {at}"))),
-                    Err(_) => Err(broke_off(format!("the stream stalled at byte {at}"))),
+                    Ok(Err(_)) => Err(interrupted(format!("the stream was interrupted at byte {at}"))),
+                    Err(_) => Err(interrupted(format!("the stream stalled at byte {at}"))),
                 }
             };
             // The liveness probe detects an unreachable node long before the stall timeout, which allows for slow file
             // servers.
-            let Some(chunk) = self.wire.while_it_lives(node, true, || 0, next).await? else { break };
-            let passed_by = skip.min(chunk.len() as u64);
-            skip -= passed_by;
-            let chunk = &chunk[usize::try_from(passed_by).expect("it is at most a chunk's length")..];
+            let Some(chunk) = self.transport.with_liveness_check(node, true, || 0, next).await? else { break };
+            let skipped = skip.min(chunk.len() as u64);
+            skip -= skipped;
+            let chunk = &chunk[usize::try_from(skipped).expect("it is at most a chunk's length")..];
             if let Some(hasher) = &mut received.hasher {
                 hasher.update(chunk);
             }
-            to.write_all(chunk)
-                .await
-                .map_err(|error| Failure::Final(ClientError::local("cannot write the downloaded data", &error)))?;
+            to.write_all(chunk).await.map_err(|error| {
+                AttemptFailure::Final(ClientError::local("cannot write the downloaded data", &error))
+            })?;
             received.offset += chunk.len() as u64;
         }
         match end {
             Some(end) if received.offset < end => {
-                Err(broke_off(format!("the stream ended at byte {} of {end}", received.offset)))
+                Err(interrupted(format!("the stream ended at byte {} of {end}", received.offset)))
             }
             _ => Ok(()),
         }
@@ -204,7 +205,7 @@ impl Directory {
 }
 
 impl ReadHead {
-    fn of(headers: &HeaderMap) -> Self {
+    fn from_headers(headers: &HeaderMap) -> Self {
         let text = |name: &HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
         let size = match text(&CONTENT_RANGE) {
             Some(range) => range.rsplit_once('/').and_then(|(_, size)| size.parse().ok()),

@@ -9,22 +9,23 @@ use http::{HeaderName, Method};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::error::ClientError;
-use super::nodes::Chosen;
-use super::request::{Request, Upload};
-use super::retry::Failure;
-use super::source::Source;
-use ringmaster_protocol::api::{FileName, Stat};
+use super::nodes::SelectedNode;
+use super::request::{DirectoryRequest, UploadBody};
+use super::retry::AttemptFailure;
+use super::source::UploadSource;
+use ringmaster_protocol::api::{EntryInfo, FileSelector};
 use ringmaster_protocol::fs::{
-    BASE_HEADER, Changed, Child, CloseDraft, Create, Edit, EndLease, Handle, Inode, InodePage, LockTest, LockType,
-    Locked, MAX_READ_BYTES, OpenDraft, Patch, Posix, PosixChange, RangeLock, Rename, RenewLease, SIZE_HEADER, SetInode,
-    Unlink, VERSION_HEADER, WithPosix,
+    BASE_HEADER, ChildSelector, CloseDraftRequest, CreateInodeRequest, EditParams, EndLeaseRequest, HandleResponse,
+    InodeChangeResponse, InodeInfo, InodeList, LockTestResponse, LockType, MAX_READ_BYTES, OpenDraftRequest,
+    PatchParams, PosixInfo, PosixUpdate, RangeLockInfo, RangeLockResponse, RenameRequest, RenewLeaseRequest,
+    SIZE_HEADER, SetInodeRequest, UnlinkRequest, VERSION_HEADER, WithPosix,
 };
 
 /// A byte range of one version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Block {
+pub struct FileRangeData {
     /// Shorter than requested only at the end of the file.
     pub bytes: Bytes,
     /// 0 for a draft.
@@ -33,45 +34,47 @@ pub struct Block {
     pub size: u64,
 }
 
-impl Directory {
+impl DirectoryClient {
     /// An entry with its attributes.
     ///
     /// # Errors
     /// Refused with `not_found`.
-    pub async fn inode(&self, file: &FileName) -> Result<Inode, ClientError> {
-        self.call_json(&Request::get_from_leader("/fs/inode").file(file)).await
+    pub async fn inode(&self, file: &FileSelector) -> Result<InodeInfo, ClientError> {
+        self.call_json(&DirectoryRequest::get_from_leader("/fs/inode").file(file)).await
     }
 
     /// The attributes of an entry, if a client has set any.
     ///
     /// # Errors
     /// Refused with `not_found`.
-    pub async fn stat_posix(&self, file: &FileName) -> Result<Option<Posix>, ClientError> {
-        Ok(self.call_json::<WithPosix<Stat>>(&Request::get("/stat").file(file)).await?.posix)
+    pub async fn stat_posix(&self, file: &FileSelector) -> Result<Option<PosixInfo>, ClientError> {
+        Ok(self.call_json::<WithPosix<EntryInfo>>(&DirectoryRequest::get("/stat").file(file)).await?.posix)
     }
 
     /// Looks up an entry by its parent directory and name.
     ///
     /// # Errors
     /// Refused with `not_found` or `invalid_path`.
-    pub async fn lookup(&self, child: &Child) -> Result<Inode, ClientError> {
-        self.call_json(&Request::get_from_leader("/fs/lookup").query("parent", child.parent).query("name", &child.name))
-            .await
+    pub async fn lookup(&self, child: &ChildSelector) -> Result<InodeInfo, ClientError> {
+        self.call_json(
+            &DirectoryRequest::get_from_leader("/fs/lookup").query("parent", child.parent).query("name", &child.name),
+        )
+        .await
     }
 
     /// At most 1,000 children of a directory whose names follow `after`.
     ///
     /// # Errors
     /// Refused with `not_found`, or `invalid_request` for a file.
-    pub async fn inodes(&self, directory: u64, after: Option<&str>) -> Result<InodePage, ClientError> {
-        self.call_json(&Request::get("/fs/list").query("file_id", directory).query_opt("after", after)).await
+    pub async fn inodes(&self, directory: u64, after: Option<&str>) -> Result<InodeList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/fs/list").query("file_id", directory).query_opt("after", after)).await
     }
 
     /// Creates an entry of any kind.
     ///
     /// # Errors
     /// Refused with `already_exists` if the name is taken.
-    pub async fn create_inode(&self, create: &Create) -> Result<Changed, ClientError> {
+    pub async fn create_inode(&self, create: &CreateInodeRequest) -> Result<InodeChangeResponse, ClientError> {
         self.fs_change("/fs/create", create).await
     }
 
@@ -79,16 +82,16 @@ impl Directory {
     ///
     /// # Errors
     /// Refused with `not_found`, `forbidden` or `locked`.
-    pub async fn set_inode(&self, file: &FileName, set: &PosixChange) -> Result<Inode, ClientError> {
-        let FileName { file_id, path, owner } = file.clone();
-        self.fs_change("/fs/attributes", &SetInode { file_id, path, owner, set: *set }).await
+    pub async fn set_inode(&self, file: &FileSelector, set: &PosixUpdate) -> Result<InodeInfo, ClientError> {
+        let FileSelector { file_id, path, owner } = file.clone();
+        self.fs_change("/fs/attributes", &SetInodeRequest { file_id, path, owner, set: *set }).await
     }
 
     /// Deletes a file or an empty directory.
     ///
     /// # Errors
     /// Refused with `not_found`, `not_empty`, or `invalid_request` for the other kind of entry.
-    pub async fn unlink(&self, unlink: &Unlink) -> Result<Changed, ClientError> {
+    pub async fn unlink(&self, unlink: &UnlinkRequest) -> Result<InodeChangeResponse, ClientError> {
         self.fs_change("/fs/unlink", unlink).await
     }
 
@@ -96,7 +99,7 @@ impl Directory {
     ///
     /// # Errors
     /// Refused with `already_exists` or `not_empty` if the destination cannot be replaced.
-    pub async fn rename_inode(&self, rename: &Rename) -> Result<Changed, ClientError> {
+    pub async fn rename_inode(&self, rename: &RenameRequest) -> Result<InodeChangeResponse, ClientError> {
         self.fs_change("/fs/rename", rename).await
     }
 
@@ -104,23 +107,23 @@ impl Directory {
     ///
     /// # Errors
     /// Refused with `version_conflict` if the origin, the lease or the draft is no longer valid.
-    pub async fn patch(&self, file: &FileName, patch: &Patch, data: Bytes) -> Result<Inode, ClientError> {
+    pub async fn patch(&self, file: &FileSelector, patch: &PatchParams, data: Bytes) -> Result<InodeInfo, ClientError> {
         self.patch_based_on(file, patch, &[], data).await
     }
 
-    /// As [`Self::patch`], for a change that builds on at most two `versions`, such as the last one read and the last one
-    /// written. Clusters before schema 3 ignore them.
+    /// As [`Self::patch`], for a change that builds on at most two `versions`, such as the last one read and the last
+    /// one written. Clusters before schema 3 ignore them.
     ///
     /// # Errors
     /// Also refused with `version_conflict` if a restore or a rollback may have lost one of them.
     pub async fn patch_based_on(
         &self,
-        file: &FileName,
-        patch: &Patch,
+        file: &FileSelector,
+        patch: &PatchParams,
         versions: &[u64],
         data: Bytes,
-    ) -> Result<Inode, ClientError> {
-        let PosixChange { mode, uid, gid, atime_ns, mtime_ns, ctime_ns } = patch.set;
+    ) -> Result<InodeInfo, ClientError> {
+        let PosixUpdate { mode, uid, gid, atime_ns, mtime_ns, ctime_ns } = patch.set;
         let mut request = self
             .edit_request("/patch", &patch.edit, data)?
             .file(file)
@@ -145,31 +148,31 @@ impl Directory {
     ///
     /// # Errors
     /// Refused with `not_found`; unavailable while no copy can be read.
-    pub async fn read_at(&self, file_id: u64, range: Range<u64>) -> Result<Block, ClientError> {
-        self.read_block(Request::get("/fs/read").query("file_id", file_id), range).await
+    pub async fn read_at(&self, file_id: u64, range: Range<u64>) -> Result<FileRangeData, ClientError> {
+        self.read_block(DirectoryRequest::get("/fs/read").query("file_id", file_id), range).await
     }
 
     /// Reads at most 64 MiB of a draft.
     ///
     /// # Errors
     /// As for [`Self::read_at`].
-    pub async fn read_draft(&self, draft: u64, range: Range<u64>) -> Result<Block, ClientError> {
-        self.read_block(Request::get("/fs/read").query("draft", draft), range).await
+    pub async fn read_draft(&self, draft: u64, range: Range<u64>) -> Result<FileRangeData, ClientError> {
+        self.read_block(DirectoryRequest::get("/fs/read").query("draft", draft), range).await
     }
 
     /// Opens a private copy of a file, which [`Self::patch`] can commit.
     ///
     /// # Errors
     /// Refused with `forbidden` without write access.
-    pub async fn open_draft(&self, file_id: u64, empty: bool) -> Result<Handle, ClientError> {
-        self.fs_change("/fs/draft/open", &OpenDraft { file_id, empty }).await
+    pub async fn open_draft(&self, file_id: u64, empty: bool) -> Result<HandleResponse, ClientError> {
+        self.fs_change("/fs/draft/open", &OpenDraftRequest { file_id, empty }).await
     }
 
     /// Changes and renews a draft.
     ///
     /// # Errors
     /// Refused with `not_found` if the draft has ended.
-    pub async fn patch_draft(&self, draft: u64, edit: &Edit, data: Bytes) -> Result<Handle, ClientError> {
+    pub async fn patch_draft(&self, draft: u64, edit: &EditParams, data: Bytes) -> Result<HandleResponse, ClientError> {
         self.call_json(&self.edit_request("/fs/draft/patch", edit, data)?.query("draft", draft)).await
     }
 
@@ -178,15 +181,17 @@ impl Directory {
     /// # Errors
     /// Refused with `not_found` if the draft has ended.
     pub async fn close_draft(&self, draft: u64) -> Result<(), ClientError> {
-        self.call(&Request::change("/fs/draft/close", self.next_key(), &CloseDraft { draft })?).await.map(drop)
+        self.call(&DirectoryRequest::change("/fs/draft/close", self.next_key(), &CloseDraftRequest { draft })?)
+            .await
+            .map(drop)
     }
 
     /// Renews a lease, or opens one.
     ///
     /// # Errors
     /// Refused with `version_conflict` if the lease has ended.
-    pub async fn renew_lease(&self, lease: Option<u64>) -> Result<Handle, ClientError> {
-        self.fs_change("/fs/lease", &RenewLease { lease }).await
+    pub async fn renew_lease(&self, lease: Option<u64>) -> Result<HandleResponse, ClientError> {
+        self.fs_change("/fs/lease", &RenewLeaseRequest { lease }).await
     }
 
     /// Ends a lease and releases its locks.
@@ -194,28 +199,30 @@ impl Directory {
     /// # Errors
     /// Refused with `version_conflict` if the lease has ended.
     pub async fn end_lease(&self, lease: u64) -> Result<(), ClientError> {
-        self.call(&Request::change("/fs/lease/end", self.next_key(), &EndLease { lease })?).await.map(drop)
+        self.call(&DirectoryRequest::change("/fs/lease/end", self.next_key(), &EndLeaseRequest { lease })?)
+            .await
+            .map(drop)
     }
 
     /// Takes, converts or releases an advisory lock without waiting. Taking one returns the file's attributes.
     ///
     /// # Errors
     /// Refused with `locked` on a conflict, and with `version_conflict` if the lease has ended.
-    pub async fn set_range_lock(&self, lock: &RangeLock) -> Result<Option<Inode>, ClientError> {
-        Ok(self.fs_change::<Locked>("/fs/lock", lock).await?.inode)
+    pub async fn set_range_lock(&self, lock: &RangeLockInfo) -> Result<Option<InodeInfo>, ClientError> {
+        Ok(self.fs_change::<RangeLockResponse>("/fs/lock", lock).await?.inode)
     }
 
     /// A lock that conflicts with `lock`, if there is one.
     ///
     /// # Errors
     /// Refused with `not_found`, or `invalid_request` for an unlock or an empty range.
-    pub async fn test_range_lock(&self, lock: &RangeLock) -> Result<Option<RangeLock>, ClientError> {
+    pub async fn test_range_lock(&self, lock: &RangeLockInfo) -> Result<Option<RangeLockInfo>, ClientError> {
         let kind = match lock.kind {
             LockType::Shared => "shared",
             LockType::Exclusive => "exclusive",
             LockType::Unlock => "unlock",
         };
-        let request = Request::get("/fs/lock")
+        let request = DirectoryRequest::get("/fs/lock")
             .query("file_id", lock.file_id)
             .query("lease", lock.lease)
             .query("holder", lock.holder)
@@ -224,7 +231,7 @@ impl Directory {
             .query("end", lock.end)
             .query("type", kind)
             .query("pid", lock.pid);
-        Ok(self.call_json::<LockTest>(&request).await?.conflict)
+        Ok(self.call_json::<LockTestResponse>(&request).await?.conflict)
     }
 
     async fn fs_change<T: DeserializeOwned>(
@@ -232,13 +239,18 @@ impl Directory {
         path: &'static str,
         body: &(impl Serialize + Sync),
     ) -> Result<T, ClientError> {
-        self.call_json(&Request::change(path, self.next_key(), body)?).await
+        self.call_json(&DirectoryRequest::change(path, self.next_key(), body)?).await
     }
 
-    fn edit_request(&self, path: &'static str, edit: &Edit, data: Bytes) -> Result<Request, ClientError> {
-        let source = Source::bytes(data);
+    fn edit_request(
+        &self,
+        path: &'static str,
+        edit: &EditParams,
+        data: Bytes,
+    ) -> Result<DirectoryRequest, ClientError> {
+        let source = UploadSource::bytes(data);
         let digest = source.digest();
-        let mut request = Request::upload(path, self.next_key(), Upload { source, progress: None })?;
+        let mut request = DirectoryRequest::upload(path, self.next_key(), UploadBody { source, progress: None })?;
         request.method = Method::POST;
         if let Some(digest) = digest {
             let field = format!("sha-256=:{}:", BASE64_STANDARD.encode(digest.0));
@@ -253,19 +265,19 @@ impl Directory {
     }
 
     /// An interrupted read starts over, because its version may be gone.
-    async fn read_block(&self, request: Request, range: Range<u64>) -> Result<Block, ClientError> {
+    async fn read_block(&self, request: DirectoryRequest, range: Range<u64>) -> Result<FileRangeData, ClientError> {
         let length = range.end.saturating_sub(range.start);
         if length > MAX_READ_BYTES {
             return Err(ClientError::usage("one read is limited to 64 MiB: read several ranges"));
         }
         let request = request.query("offset", range.start).query("length", length);
-        let mut attempts = self.wire.attempts(&self.clock, None);
+        let mut attempts = self.transport.attempts(&self.clock, None);
         loop {
-            let node = self.wire.nodes.choose(false);
+            let node = self.transport.nodes.choose(false);
             let attempt = self.block_attempt(&node, &request, &range, attempts.limit()).await;
-            match self.wire.noted(&node, attempt) {
+            match self.transport.record_result(&node, attempt) {
                 Ok(block) => return Ok(block),
-                Err(failure) => attempts.after(failure).await?,
+                Err(failure) => attempts.wait_to_retry(failure).await?,
             }
         }
     }
@@ -273,25 +285,31 @@ impl Directory {
     /// `limit` bounds the wait for the response's head and for each part of its body.
     async fn block_attempt(
         &self,
-        node: &Chosen,
-        request: &Request,
+        node: &SelectedNode,
+        request: &DirectoryRequest,
         range: &Range<u64>,
         limit: Duration,
-    ) -> Result<Block, Failure> {
-        let mut response = self.wire.attempt(node, request, limit, 0).await?;
+    ) -> Result<FileRangeData, AttemptFailure> {
+        let mut response = self.transport.attempt(node, request, limit, 0).await?;
         let number = |name: &str| response.headers().get(name)?.to_str().ok()?.parse::<u64>().ok();
         let (version, size) = number(VERSION_HEADER).zip(number(SIZE_HEADER)).ok_or_else(|| {
             let message =
                 format!("{} did not report the file's version and size: check that no proxy removes headers", node.url);
-            Failure::Final(ClientError::untrusted(message))
+            AttemptFailure::Final(ClientError::untrusted(message))
         })?;
         let length = range.end.min(size).saturating_sub(range.start) as usize;
         let mut bytes = BytesMut::with_capacity(length);
         loop {
             match tokio::time::timeout(limit, response.chunk()).await {
                 Ok(Ok(Some(chunk))) if chunk.len() <= length - bytes.len() => bytes.extend_from_slice(&chunk),
-                Ok(Ok(None)) if bytes.len() == length => return Ok(Block { bytes: bytes.freeze(), version, size }),
-                _ => return Err(Failure::BrokeOff { cause: format!("{}: the response was interrupted", node.url) }),
+                Ok(Ok(None)) if bytes.len() == length => {
+                    return Ok(FileRangeData { bytes: bytes.freeze(), version, size });
+                }
+                _ => {
+                    return Err(AttemptFailure::Interrupted {
+                        cause: format!("{}: the response was interrupted", node.url),
+                    });
+                }
             }
         }
     }

@@ -1,8 +1,8 @@
-//! HTTP clients for directory nodes ([`Directory`]), file servers ([`blobs`]) and identity providers ([`oidc`]).
+//! HTTP clients for directory nodes ([`DirectoryClient`]), file servers ([`blobs`]) and identity providers ([`oidc`]).
 //!
-//! This crate depends on no server code. Start with [`Directory`]. It sends a call to one node and retries at the next if
-//! that node is unreachable, interrupts the response, or reports 503 or an unknown outcome. Every retry carries the same
-//! `Idempotency-Key`, so a change takes effect once. Every call ends by its deadline.
+//! This crate depends on no server code. Start with [`DirectoryClient`]. It sends a call to one node and retries at the
+//! next if that node is unreachable, interrupts the response, or reports 503 or an unknown outcome. Every retry carries
+//! the same `Idempotency-Key`, so a change takes effect once. Every call ends by its deadline.
 
 mod accounts;
 mod admin;
@@ -41,12 +41,12 @@ mod upload;
 mod versions;
 
 pub use backup::restored_row;
-pub use calls::Page;
-pub use directory::Directory;
-pub use download::{Downloaded, ReadHead, ReadOptions};
-pub use error::{ClientError, ErrorKind};
-pub use fs::Block;
+pub use calls::PageOptions;
+pub use directory::DirectoryClient;
+pub use download::{DownloadSummary, ReadHead, ReadOptions};
+pub use error::{ClientError, ClientErrorKind};
+pub use fs::FileRangeData;
 pub use known_cluster::KnownCluster;
-pub use retry::Limits;
-pub use source::{Progress, Source, SourceReader};
+pub use retry::ClientTimeouts;
+pub use source::{ProgressCallback, SourceReader, UploadSource};
 pub use upload::{UpdateOptions, WriteOptions, etag};

@@ -1,19 +1,20 @@
-//! Public links. [`Directory::make_key`] creates download links, and [`Directory::revoke_key`] revokes both kinds.
+//! Public links. [`DirectoryClient::make_key`] creates download links, and [`DirectoryClient::revoke_key`] revokes both
+//! kinds.
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::error::ClientError;
-use super::request::Request;
-use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::keys::MadeKey;
-use ringmaster_protocol::links::{GivenShares, Links, MakeUploadLink};
+use super::request::DirectoryRequest;
+use ringmaster_protocol::api::FileSelector;
+use ringmaster_protocol::keys::CreateKeyResponse;
+use ringmaster_protocol::links::{CreateUploadLinkRequest, LinkList, OutgoingShareList};
 
-impl Directory {
+impl DirectoryClient {
     /// The caller's links with their URLs. With `of`, the links to that item and the download links above it.
     ///
     /// # Errors
     /// `forbidden` for an access key; `not_found` if `of` does not exist.
-    pub async fn links(&self, of: Option<&FileName>) -> Result<Links, ClientError> {
-        let request = Request::get("/links");
+    pub async fn links(&self, of: Option<&FileSelector>) -> Result<LinkList, ClientError> {
+        let request = DirectoryRequest::get("/links");
         self.call_json(&match of {
             Some(file) => request.file(file),
             None => request,
@@ -25,16 +26,16 @@ impl Directory {
     ///
     /// # Errors
     /// As every call.
-    pub async fn given_shares(&self, cursor: Option<String>) -> Result<GivenShares, ClientError> {
-        self.call_json(&Request::get("/shares/given").query_opt("cursor", cursor)).await
+    pub async fn given_shares(&self, cursor: Option<String>) -> Result<OutgoingShareList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/shares/given").query_opt("cursor", cursor)).await
     }
 
     /// Creates a link through which visitors add files to a directory.
     ///
     /// # Errors
-    /// `forbidden` for an access key or a read-only directory; `invalid_request` for a file, for a limit out of range, and
-    /// while the cluster is being upgraded.
-    pub async fn make_upload_link(&self, make: &MakeUploadLink) -> Result<MadeKey, ClientError> {
-        self.call_json(&Request::change("/links/upload", self.next_key(), make)?).await
+    /// `forbidden` for an access key or a read-only directory; `invalid_request` for a file, for a limit out of range,
+    /// and while the cluster is being upgraded.
+    pub async fn make_upload_link(&self, make: &CreateUploadLinkRequest) -> Result<CreateKeyResponse, ClientError> {
+        self.call_json(&DirectoryRequest::change("/links/upload", self.next_key(), make)?).await
     }
 }

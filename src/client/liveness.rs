@@ -16,132 +16,132 @@ use futures_util::future::select_ok;
 use tokio::time::{Instant, sleep, sleep_until};
 use url::Url;
 
-use super::attempt::Wire;
-use super::probes::Word;
-use super::retry::Failure;
+use super::attempt::ClientTransport;
+use super::probes::NodeProbeResult;
+use super::retry::AttemptFailure;
 
 /// How long a request runs before probing starts. Most requests finish sooner.
-const FIRST_DOUBT: Duration = Duration::from_millis(300);
+const FIRST_PROBE_DELAY: Duration = Duration::from_millis(300);
 /// Minimum probe timeout. The client leaves a frozen leader after 800 ms, when a new one has been elected. The timeout
 /// is longer during a large transfer, which is expensive to repeat.
-const FOR_A_WORD: Duration = Duration::from_millis(250);
-const FOR_A_WORD_WITH_A_LARGE_BODY: Duration = Duration::from_millis(600);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
+const LARGE_BODY_PROBE_TIMEOUT: Duration = Duration::from_millis(600);
 /// The probe timeout is at least this multiple of another node's latency. The probe may need a new connection (three
 /// round trips) while the other node had one open.
-const BESIDE_ANOTHER: u32 = 5;
+const PEER_LATENCY_FACTOR: u32 = 5;
 /// A node that reports not ready is probed again after this interval, which is enough for an election.
-const AFTER_NOT_READY: Duration = Duration::from_millis(125);
-const MISSES: u32 = 2;
+const NOT_READY_PROBE_INTERVAL: Duration = Duration::from_millis(125);
+const MAX_FAILED_PROBES: u32 = 2;
 
 /// The reason for retrying a request on another node.
-enum Elsewhere {
+enum FailoverReason {
     Silent,
     NotReady,
 }
 
-impl Wire {
+impl ClientTransport {
     /// Runs `exchange`, and aborts it with an unknown outcome if the request should fail over. With only one node,
     /// nothing is probed. If `large_body` is set, unreadiness alone causes no failover. `sent` returns the body bytes
     /// that the node has accepted.
-    pub(super) async fn while_it_lives<T>(
+    pub(super) async fn with_liveness_check<T>(
         &self,
         url: &Url,
         large_body: bool,
         sent: impl Fn() -> u64,
-        exchange: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<T, Failure> {
-        if !self.nodes.are_several() {
+        exchange: impl Future<Output = Result<T, AttemptFailure>>,
+    ) -> Result<T, AttemptFailure> {
+        if !self.nodes.has_multiple() {
             return exchange.await;
         }
         tokio::select! {
             biased;
             result = exchange => result,
-            why = self.better_elsewhere(url, large_body, sent) => {
-                let (why, silent) = match why {
-                    Elsewhere::Silent => ("does not respond", true),
-                    Elsewhere::NotReady => ("is not ready, but another node is", false),
+            reason = self.wait_for_failover_reason(url, large_body, sent) => {
+                let (reason, silent) = match reason {
+                    FailoverReason::Silent => ("does not respond", true),
+                    FailoverReason::NotReady => ("is not ready, but another node is", false),
                 };
-                Err(Failure::Unknown { cause: format!("{} {why}", url.origin().ascii_serialization()), silent })
+                Err(AttemptFailure::Unknown { cause: format!("{} {reason}", url.origin().ascii_serialization()), silent })
             }
         }
     }
 
     /// Completes when the node stops responding, or is not ready while another node is. Otherwise never completes.
-    async fn better_elsewhere(&self, url: &Url, large_body: bool, sent: impl Fn() -> u64) -> Elsewhere {
-        let (path, patience) =
-            if large_body { ("/healthz", FOR_A_WORD_WITH_A_LARGE_BODY) } else { ("/readyz", FOR_A_WORD) };
-        sleep(FIRST_DOUBT / 2).await;
+    async fn wait_for_failover_reason(&self, url: &Url, large_body: bool, sent: impl Fn() -> u64) -> FailoverReason {
+        let (path, probe_timeout) =
+            if large_body { ("/healthz", LARGE_BODY_PROBE_TIMEOUT) } else { ("/readyz", PROBE_TIMEOUT) };
+        sleep(FIRST_PROBE_DELAY / 2).await;
         // The first bytes sent prove nothing, because the kernel of a frozen node buffers them too.
-        let (mut silent, mut unready, mut taken) = (0, 0, sent());
-        sleep(FIRST_DOUBT / 2).await;
+        let (mut silent, mut unready, mut last_sent) = (0, 0, sent());
+        sleep(FIRST_PROBE_DELAY / 2).await;
         loop {
-            let asked = Instant::now();
-            let now = sent();
-            if now > taken {
-                (taken, silent, unready) = (now, 0, 0);
-                sleep(FIRST_DOUBT / 2).await;
+            let probed_at = Instant::now();
+            let sent_now = sent();
+            if sent_now > last_sent {
+                (last_sent, silent, unready) = (sent_now, 0, 0);
+                sleep(FIRST_PROBE_DELAY / 2).await;
                 continue;
             }
-            let word = tokio::select! {
+            let status = tokio::select! {
                 biased;
-                word = self.word_of(url, path) => word,
-                () = self.another_answers(url, patience) => Word::Nothing,
+                status = self.probe_node(url, path) => status,
+                () = self.wait_for_probe_deadline(url, probe_timeout) => NodeProbeResult::NoResponse,
             };
-            (silent, unready) = match word {
-                Word::Ready => (0, 0),
-                Word::NotReady => (0, unready + 1),
+            (silent, unready) = match status {
+                NodeProbeResult::Ready => (0, 0),
+                NodeProbeResult::NotReady => (0, unready + 1),
                 // Includes a refused connection, in which case an exchange with the same process fails by itself.
-                Word::Nothing => (silent + 1, unready),
+                NodeProbeResult::NoResponse => (silent + 1, unready),
             };
-            if silent >= MISSES && sent() == taken {
-                return Elsewhere::Silent;
+            if silent >= MAX_FAILED_PROBES && sent() == last_sent {
+                return FailoverReason::Silent;
             }
-            if unready >= MISSES && !large_body && self.finds_a_ready_one(url).await {
-                return Elsewhere::NotReady;
+            if unready >= MAX_FAILED_PROBES && !large_body && self.switch_to_ready_node(url).await {
+                return FailoverReason::NotReady;
             }
-            sleep_until(asked + if unready > 0 { AFTER_NOT_READY } else { patience }).await;
+            sleep_until(probed_at + if unready > 0 { NOT_READY_PROBE_INTERVAL } else { probe_timeout }).await;
         }
     }
 
-    async fn word_of(&self, url: &Url, path: &str) -> Word {
-        self.probes.ask(&self.http, url, path).await.0
+    async fn probe_node(&self, url: &Url, path: &str) -> NodeProbeResult {
+        self.probes.probe(&self.http, url, path).await.0
     }
 
     /// Completes once another node has responded and the probe timeout derived from its latency has passed. If none
     /// responds, the network is at fault and this never completes.
-    async fn another_answers(&self, url: &Url, at_least: Duration) {
-        let begun = Instant::now();
-        let asked = self.nodes.others(url).into_iter().map(|other| {
+    async fn wait_for_probe_deadline(&self, url: &Url, at_least: Duration) {
+        let started = Instant::now();
+        let probes = self.nodes.others(url).into_iter().map(|other| {
             Box::pin(async move {
-                match self.probes.ask(&self.http, &other, "/healthz").await {
-                    (Word::Nothing, _) => Err(()),
-                    (Word::Ready | Word::NotReady, took) => Ok(took),
+                match self.probes.probe(&self.http, &other, "/healthz").await {
+                    (NodeProbeResult::NoResponse, _) => Err(()),
+                    (NodeProbeResult::Ready | NodeProbeResult::NotReady, latency) => Ok(latency),
                 }
             })
         });
-        let asked: Vec<_> = asked.collect();
-        let answered = if asked.is_empty() { None } else { select_ok(asked).await.ok() };
-        let Some((took, _)) = answered else { return std::future::pending().await };
-        sleep_until(begun + at_least.max(took * BESIDE_ANOTHER)).await;
+        let probes: Vec<_> = probes.collect();
+        let first_response = if probes.is_empty() { None } else { select_ok(probes).await.ok() };
+        let Some((latency, _)) = first_response else { return std::future::pending().await };
+        sleep_until(started + at_least.max(latency * PEER_LATENCY_FACTOR)).await;
     }
 
     /// Looks for another node that reports ready, and directs later calls to it.
-    async fn finds_a_ready_one(&self, url: &Url) -> bool {
-        let asked = self.nodes.others(url).into_iter().map(|other| {
+    async fn switch_to_ready_node(&self, url: &Url) -> bool {
+        let probes = self.nodes.others(url).into_iter().map(|other| {
             Box::pin(async move {
-                match self.word_of(&other, "/readyz").await {
-                    Word::Ready => Ok(other),
-                    Word::NotReady | Word::Nothing => Err(()),
+                match self.probe_node(&other, "/readyz").await {
+                    NodeProbeResult::Ready => Ok(other),
+                    NodeProbeResult::NotReady | NodeProbeResult::NoResponse => Err(()),
                 }
             })
         });
-        let asked: Vec<_> = asked.collect();
-        if asked.is_empty() {
+        let probes: Vec<_> = probes.collect();
+        if probes.is_empty() {
             return false;
         }
-        match select_ok(asked).await {
+        match select_ok(probes).await {
             Ok((ready, _)) => {
-                self.nodes.turn_to(&ready);
+                self.nodes.switch_to(&ready);
                 true
             }
             Err(()) => false,

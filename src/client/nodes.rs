@@ -8,11 +8,11 @@ use url::{Host, Url};
 use super::error::ClientError;
 use super::known_cluster::{KnownCluster, KnownMember};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::api::Cluster;
+use ringmaster_protocol::api::ClusterResponse;
 use ringmaster_types::PublicKey;
 
 /// How long a failed node is skipped while others are available. An estimate: one and a half elections.
-const FAILURE_MEMORY: Duration = Duration::from_secs(1);
+const FAILURE_COOLDOWN: Duration = Duration::from_secs(1);
 /// Maximum doublings of the cooldown for a node that stays unresponsive. Each detection takes most of a second, and the
 /// leader may be unreachable for this client only.
 const MAX_DOUBLINGS: u32 = 4;
@@ -23,19 +23,19 @@ const MAX_OTHERS: usize = 4;
 
 /// The nodes of one cluster, shared by all calls to it. The lock is held for a few instructions, never over an await.
 #[derive(Debug)]
-pub(super) struct Nodes {
+pub(super) struct NodeSelector {
     clock: SharedClock,
     /// Whether nodes that the cluster advertises are used in addition to the caller's URLs.
-    learns: bool,
+    discovers_nodes: bool,
     /// The caller supplied only `https://` URLs, so secrets are never sent over plain HTTP, whatever a node advertises.
-    is_private: bool,
-    state: Mutex<State>,
+    requires_tls: bool,
+    state: Mutex<NodeSelectorState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct NodeSelectorState {
     /// The caller's URLs come first.
-    nodes: Vec<Node>,
+    nodes: Vec<TrackedNode>,
     /// How many URLs the caller supplied.
     supplied: usize,
     /// Index of the node for calls that need no leader.
@@ -53,41 +53,41 @@ struct State {
 
 /// Whether a node may receive the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trust {
+enum NodeTrust {
     /// The caller supplied the URL and trusts it.
-    Given,
+    Configured,
     Proven,
     Unproven,
 }
 
 #[derive(Debug)]
-struct Node {
+struct TrackedNode {
     url: Url,
-    trust: Trust,
+    trust: NodeTrust,
     node_id: Option<u64>,
     failed_at: Option<Duration>,
     /// Consecutive attempts without a response.
-    silences: u32,
+    missed_responses: u32,
     /// The node presented an untrusted certificate.
     is_distrusted: bool,
 }
 
 /// A node chosen for one attempt.
 #[derive(Clone, Debug)]
-pub(super) struct Chosen {
+pub(super) struct SelectedNode {
     index: usize,
     pub(super) url: Url,
     /// The node is the last known leader.
-    pub(super) leads: bool,
+    pub(super) is_leader: bool,
     /// The node must prove its membership before it receives a request.
     pub(super) needs_proof: bool,
 }
 
-impl Nodes {
+impl NodeSelector {
     /// # Errors
     /// Unless there are 1 to 32 URLs of the form `http://host:port` or `https://host:port`.
-    pub(super) fn new(urls: Vec<Url>, learns: bool, clock: SharedClock) -> Result<Self, ClientError> {
-        let mut nodes: Vec<Node> = Vec::new();
+    pub(super) fn new(urls: Vec<Url>, discovers_nodes: bool, clock: SharedClock) -> Result<Self, ClientError> {
+        let mut nodes: Vec<TrackedNode> = Vec::new();
         for url in urls {
             let url = base(&url).ok_or_else(|| {
                 ClientError::usage(format!(
@@ -95,7 +95,7 @@ impl Nodes {
                 ))
             })?;
             if nodes.iter().all(|node| node.url != url) {
-                nodes.push(Node::new(url, Trust::Given));
+                nodes.push(TrackedNode::new(url, NodeTrust::Configured));
             }
         }
         if nodes.is_empty() || nodes.len() > MAX_NODES {
@@ -103,49 +103,49 @@ impl Nodes {
         }
         // Clients start at a random node to spread the read load.
         let current = usize::from(clock.random::<1>()[0]) % nodes.len();
-        let is_private = nodes.iter().all(|node| node.url.scheme() == "https");
-        let state = State { supplied: nodes.len(), nodes, current, ..State::default() };
-        Ok(Self { clock, learns, is_private, state: Mutex::new(state) })
+        let requires_tls = nodes.iter().all(|node| node.url.scheme() == "https");
+        let state = NodeSelectorState { supplied: nodes.len(), nodes, current, ..NodeSelectorState::default() };
+        Ok(Self { clock, discovers_nodes, requires_tls, state: Mutex::new(state) })
     }
 
     /// Whether more than one node is known.
-    pub(super) fn are_several(&self) -> bool {
+    pub(super) fn has_multiple(&self) -> bool {
         self.lock().nodes.len() > 1
     }
 
     /// Whether another node has no recent failure.
-    pub(super) fn another_is_fresh(&self, than: &Chosen) -> bool {
+    pub(super) fn has_other_healthy(&self, excluded: &SelectedNode) -> bool {
         let now = self.clock.monotonic();
         let state = self.lock();
-        state.nodes.iter().enumerate().any(|(index, node)| index != than.index && !node.failed_lately(now))
+        state.nodes.iter().enumerate().any(|(index, node)| index != excluded.index && !node.failed_recently(now))
     }
 
     /// Whether any node has no recent failure.
-    pub(super) fn any_is_fresh(&self) -> bool {
+    pub(super) fn has_healthy(&self) -> bool {
         let now = self.clock.monotonic();
-        self.lock().nodes.iter().any(|node| !node.failed_lately(now))
+        self.lock().nodes.iter().any(|node| !node.failed_recently(now))
     }
 
     /// Up to `MAX_OTHERS` other nodes, in selection order.
-    pub(super) fn others(&self, than: &Url) -> Vec<Url> {
+    pub(super) fn others(&self, excluded: &Url) -> Vec<Url> {
         let state = self.lock();
         let count = state.nodes.len();
         let from_current = (0..count).map(|step| &state.nodes[(state.current + step) % count].url);
-        let others = from_current.filter(|url| url.origin() != than.origin());
+        let others = from_current.filter(|url| url.origin() != excluded.origin());
         others.take(MAX_OTHERS).cloned().collect()
     }
 
     /// Directs calls that need no leader to this node.
-    pub(super) fn turn_to(&self, url: &Url) {
+    pub(super) fn switch_to(&self, url: &Url) {
         let mut state = self.lock();
         if let Some(index) = state.nodes.iter().position(|node| node.url == *url) {
             state.current = index;
-            (state.nodes[index].failed_at, state.nodes[index].silences) = (None, 0);
+            (state.nodes[index].failed_at, state.nodes[index].missed_responses) = (None, 0);
         }
     }
 
     /// Directs the next call to another node, because this node knows no leader.
-    pub(super) fn pass_on(&self, node: &Chosen) {
+    pub(super) fn advance_past(&self, node: &SelectedNode) {
         let mut state = self.lock();
         if state.current == node.index {
             state.current = (node.index + 1) % state.nodes.len();
@@ -153,10 +153,10 @@ impl Nodes {
     }
 
     /// Selects the leader if it is preferred and known, otherwise a node without a recent failure.
-    pub(super) fn choose(&self, prefer_leader: bool) -> Chosen {
+    pub(super) fn choose(&self, prefer_leader: bool) -> SelectedNode {
         let now = self.clock.monotonic();
         let state = self.lock();
-        let usable = |index: usize| state.nodes.get(index).is_some_and(|node| !node.failed_lately(now));
+        let usable = |index: usize| state.nodes.get(index).is_some_and(|node| !node.failed_recently(now));
         let leader = state.leader.filter(|index| usable(*index));
         let index = match leader {
             Some(leader) if prefer_leader => leader,
@@ -174,20 +174,20 @@ impl Nodes {
     pub(super) fn leader_known(&self) -> bool {
         let now = self.clock.monotonic();
         let state = self.lock();
-        state.leader.and_then(|index| state.nodes.get(index)).is_some_and(|node| !node.failed_lately(now))
+        state.leader.and_then(|index| state.nodes.get(index)).is_some_and(|node| !node.failed_recently(now))
     }
 
     /// Records a failed attempt, so that the next call goes to another node. `silent` means that the node did not
     /// respond at all.
-    pub(super) fn failed(&self, node: &Chosen, silent: bool) {
+    pub(super) fn failed(&self, node: &SelectedNode, silent: bool) {
         let now = self.clock.monotonic();
         let mut state = self.lock();
         if let Some(failed) = state.nodes.get_mut(node.index) {
-            failed.silences = if silent { failed.silences.saturating_add(1) } else { 0 };
+            failed.missed_responses = if silent { failed.missed_responses.saturating_add(1) } else { 0 };
             failed.failed_at = Some(now);
             // Another host may take over the address of a node that is gone.
-            if silent && failed.trust == Trust::Proven {
-                failed.trust = Trust::Unproven;
+            if silent && failed.trust == NodeTrust::Proven {
+                failed.trust = NodeTrust::Unproven;
             }
         }
         if state.leader == Some(node.index) {
@@ -198,11 +198,11 @@ impl Nodes {
         }
     }
 
-    pub(super) fn worked(&self, node: &Chosen) {
+    pub(super) fn record_success(&self, node: &SelectedNode) {
         let mut state = self.lock();
         state.has_responded = true;
         if let Some(node) = state.nodes.get_mut(node.index) {
-            (node.failed_at, node.silences, node.is_distrusted) = (None, 0, false);
+            (node.failed_at, node.missed_responses, node.is_distrusted) = (None, 0, false);
         }
     }
 
@@ -211,9 +211,15 @@ impl Nodes {
         self.lock().leader = None;
     }
 
-    /// Records what a trusted or proven node reports about its cluster. Without a `key` no member can be verified, so none is
-    /// added.
-    pub(super) fn learn(&self, from: &Chosen, cluster: &Cluster, key: Option<PublicKey>, public_url: Option<Url>) {
+    /// Records what a trusted or proven node reports about its cluster. Without a `key` no member can be verified, so
+    /// none is added.
+    pub(super) fn learn(
+        &self,
+        from: &SelectedNode,
+        cluster: &ClusterResponse,
+        key: Option<PublicKey>,
+        public_url: Option<Url>,
+    ) {
         let advertised: Vec<(u64, Url)> = (cluster.nodes.iter().take(MAX_NODES))
             .filter_map(|info| Some((info.node_id, base(&Url::parse(&info.url).ok()?)?)))
             .collect();
@@ -221,7 +227,7 @@ impl Nodes {
         (state.has_learned, state.public_url) = (true, public_url);
         if let Some(node) = state.nodes.get_mut(from.index) {
             node.node_id = Some(cluster.node_id);
-            (node.failed_at, node.silences) = (None, 0);
+            (node.failed_at, node.missed_responses) = (None, 0);
         }
         if let Some(key) = key {
             let mut known = KnownCluster { id: cluster.cluster_id.clone(), key, members: Vec::new() };
@@ -249,32 +255,32 @@ impl Nodes {
     pub(super) fn restore(&self, cluster: KnownCluster, trusted: &[Url]) {
         let mut state = self.lock();
         for node in state.nodes.iter_mut().filter(|node| !trusted.contains(&node.url)) {
-            node.trust = Trust::Unproven;
+            node.trust = NodeTrust::Unproven;
         }
         self.adopt(&mut state, cluster);
     }
 
     /// Adds the members that this client may call.
     ///
-    /// A caller that uses no member's own URL is behind a proxy or a forwarded port. There the members' host names may belong to
-    /// somebody else, who could relay a challenge through the same proxy, so they are not used.
-    fn adopt(&self, state: &mut State, cluster: KnownCluster) {
+    /// A caller that uses no member's own URL is behind a proxy or a forwarded port. There the members' host names may
+    /// belong to somebody else, who could relay a challenge through the same proxy, so they are not used.
+    fn adopt(&self, state: &mut NodeSelectorState, cluster: KnownCluster) {
         let is_direct = cluster.members().any(|url| state.nodes[..state.supplied].iter().any(|node| node.url == *url));
         for url in cluster.members().filter_map(base) {
             let is_usable = self.may_call(&url) && (is_direct || !matches!(url.host(), Some(Host::Domain(_))));
             let is_new = state.nodes.iter().all(|node| node.url != url);
-            if self.learns && is_usable && is_new && state.nodes.len() < MAX_NODES {
-                state.nodes.push(Node::new(url, Trust::Unproven));
+            if self.discovers_nodes && is_usable && is_new && state.nodes.len() < MAX_NODES {
+                state.nodes.push(TrackedNode::new(url, NodeTrust::Unproven));
             }
         }
         state.cluster = Some(cluster);
     }
 
     /// The node at `url` has proven its membership.
-    pub(super) fn proven(&self, url: &Url) {
+    pub(super) fn mark_proven(&self, url: &Url) {
         let mut state = self.lock();
-        for node in state.nodes.iter_mut().filter(|node| node.url == *url && node.trust == Trust::Unproven) {
-            node.trust = Trust::Proven;
+        for node in state.nodes.iter_mut().filter(|node| node.url == *url && node.trust == NodeTrust::Unproven) {
+            node.trust = NodeTrust::Proven;
         }
         let Some(KnownCluster { members, .. }) = &mut state.cluster else { return };
         match members.iter_mut().find(|member| member.url == *url) {
@@ -310,13 +316,13 @@ impl Nodes {
     /// The first node that may receive the token and whose last attempt did not fail, or else the first node.
     pub(super) fn first_working(&self) -> Url {
         let state = self.lock();
-        let working = state.nodes.iter().find(|node| node.failed_at.is_none() && node.trust != Trust::Unproven);
+        let working = state.nodes.iter().find(|node| node.failed_at.is_none() && node.trust != NodeTrust::Unproven);
         working.unwrap_or(&state.nodes[0]).url.clone()
     }
 
     /// Whether the scheme of a URL that a node supplied is acceptable.
     pub(super) fn may_call(&self, url: &Url) -> bool {
-        url.scheme() == "https" || (url.scheme() == "http" && !self.is_private)
+        url.scheme() == "https" || (url.scheme() == "http" && !self.requires_tls)
     }
 
     /// Records that a node presented an untrusted certificate. Returns whether all nodes have done so.
@@ -329,29 +335,29 @@ impl Nodes {
     }
 
     /// The node that `url` points to, if it is a known one.
-    pub(super) fn at(&self, url: &Url) -> Option<Chosen> {
+    pub(super) fn find_by_url(&self, url: &Url) -> Option<SelectedNode> {
         let (base, state) = (base_of_any_path(url)?, self.lock());
         let index = state.nodes.iter().position(|node| node.url == base)?;
         Some(state.nodes[index].chosen(index, false))
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, NodeSelectorState> {
         self.state.lock()
     }
 }
 
-impl Node {
-    const fn new(url: Url, trust: Trust) -> Self {
-        Self { url, trust, node_id: None, failed_at: None, silences: 0, is_distrusted: false }
+impl TrackedNode {
+    const fn new(url: Url, trust: NodeTrust) -> Self {
+        Self { url, trust, node_id: None, failed_at: None, missed_responses: 0, is_distrusted: false }
     }
 
-    fn chosen(&self, index: usize, leads: bool) -> Chosen {
-        Chosen { index, url: self.url.clone(), leads, needs_proof: self.trust == Trust::Unproven }
+    fn chosen(&self, index: usize, is_leader: bool) -> SelectedNode {
+        SelectedNode { index, url: self.url.clone(), is_leader, needs_proof: self.trust == NodeTrust::Unproven }
     }
 
-    fn failed_lately(&self, now: Duration) -> bool {
-        let memory = FAILURE_MEMORY * (1 << self.silences.saturating_sub(1).min(MAX_DOUBLINGS));
-        self.failed_at.is_some_and(|at| now.saturating_sub(at) < memory)
+    fn failed_recently(&self, now: Duration) -> bool {
+        let cooldown = FAILURE_COOLDOWN * (1 << self.missed_responses.saturating_sub(1).min(MAX_DOUBLINGS));
+        self.failed_at.is_some_and(|at| now.saturating_sub(at) < cooldown)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Sends several extents of one resumable upload at once.
 //!
-//! A multipart upload would be parallel too, but its file has no SHA-256. Here each extent after the first carries the state of
-//! the file's SHA-256 at its offset, which the node continues and later verifies. The last extent, which commits the file, and
-//! all recovery are left to the single stream of `resumable`.
+//! A multipart upload would be parallel too, but its file has no SHA-256. Here each extent after the first carries the
+//! state of the file's SHA-256 at its offset, which the node continues and later verifies. The last extent, which
+//! commits the file, and all recovery are left to the single stream of `resumable`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use http::HeaderName;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::error::ClientError;
-use super::request::{Request, Upload};
-use super::retry::Failure;
-use super::source::{Progress, RunningDigest, Source, digest_on};
+use super::request::{DirectoryRequest, UploadBody};
+use super::retry::AttemptFailure;
+use super::source::{ProgressCallback, RunningDigest, UploadSource, hash_up_to};
 use ringmaster_protocol::uploads::HASH_STATE;
 
 /// Extents in flight. While one is synced and committed, the others keep the network busy.
@@ -31,24 +31,24 @@ const PROBE_BYTES: u64 = 8 << 20;
 const PROBE_TIME: Duration = Duration::from_secs(2);
 
 /// The extents of an upload from `offset` on, except the last.
-pub(super) struct Extents<'a> {
+pub(super) struct ParallelExtents<'a> {
     /// The upload's URL path.
     pub(super) path: &'a str,
-    pub(super) source: &'a Source,
-    pub(super) progress: Option<&'a Progress>,
+    pub(super) source: &'a UploadSource,
+    pub(super) progress: Option<&'a ProgressCallback>,
     /// Covers at most `offset` bytes at first, and follows the acknowledged extents.
     pub(super) digest: &'a Mutex<RunningDigest>,
     pub(super) offset: u64,
     pub(super) extent_bytes: u64,
 }
 
-impl Extents<'_> {
+impl ParallelExtents<'_> {
     /// Whether at least two extents can be sent at once.
-    pub(super) fn are_several(&self) -> bool {
+    pub(super) fn can_parallelize(&self) -> bool {
         self.extent_bytes > 0
             && self.extent_bytes.is_multiple_of(BLOCK_BYTES)
             && self.range(1).is_some()
-            && self.digest.lock().at() <= self.offset
+            && self.digest.lock().offset() <= self.offset
     }
 
     /// The bytes to send for an extent, or `None` from the last extent on.
@@ -61,7 +61,7 @@ impl Extents<'_> {
 
     /// Returns a callback that adds one request's progress to `total`, and notifies `probed` when the total shows that
     /// the link is fast.
-    fn counter(&self, total: &Arc<AtomicU64>, probed: &Arc<Notify>) -> Progress {
+    fn counter(&self, total: &Arc<AtomicU64>, probed: &Arc<Notify>) -> ProgressCallback {
         let (total, probed, progress) = (total.clone(), probed.clone(), self.progress.cloned());
         let (offset, probe, counted) = (self.offset, PROBE_BYTES.min(self.extent_bytes / 2), AtomicU64::new(0));
         Arc::new(move |sent| {
@@ -77,15 +77,15 @@ impl Extents<'_> {
     }
 }
 
-impl Directory {
-    /// Sends the extents, `streams` at a time, or only the first on a slow link. Each gets one attempt, with the time `limit`
-    /// for its response, and the first failure ends all.
+impl DirectoryClient {
+    /// Sends the extents, `streams` at a time, or only the first on a slow link. Each gets one attempt, with the time
+    /// `limit` for its response, and the first failure ends all.
     pub(super) async fn send_extents(
         &self,
-        extents: &Extents<'_>,
+        extents: &ParallelExtents<'_>,
         streams: usize,
         limit: Duration,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AttemptFailure> {
         let (total, probed) = (&Arc::new(AtomicU64::new(0)), &Arc::new(Notify::new()));
         let ahead = &Mutex::new(extents.digest.lock().clone());
         let prepare = move |index: u64| async move {
@@ -93,22 +93,23 @@ impl Directory {
             if index == 1 && tokio::time::timeout(PROBE_TIME, probed.notified()).await.is_err() {
                 return Ok(None);
             }
-            digest_on(extents.source, ahead, range.start).await?;
+            hash_up_to(extents.source, ahead, range.start).await?;
             let before = ahead.lock().clone();
             let (source, progress) = (extents.source.section(range.clone()), Some(extents.counter(total, probed)));
-            let mut request = Request::patch(extents.path.to_owned(), range.start, Upload { source, progress })?;
+            let mut request =
+                DirectoryRequest::patch(extents.path.to_owned(), range.start, UploadBody { source, progress })?;
             // The first extent is an ordinary request, so the node keeps its partial data after an interruption.
             if index > 0 {
                 request.set(HeaderName::from_static(HASH_STATE), &before.state())?;
             }
             Ok::<_, ClientError>(Some(((request, before), index + 1)))
         };
-        let send = move |(request, before): (Request, RunningDigest)| async move {
+        let send = move |(request, before): (DirectoryRequest, RunningDigest)| async move {
             let node = self.node_for(&request, limit).await;
-            let sent = self.whole_attempt(&node, &request, limit, 0).await;
-            self.wire.noted(&node, sent).map(|_| before)
+            let sent = self.attempt_buffered(&node, &request, limit, 0).await;
+            self.transport.record_result(&node, sent).map(|_| before)
         };
-        let requests = stream::try_unfold(0, prepare).map_err(Failure::Final);
+        let requests = stream::try_unfold(0, prepare).map_err(AttemptFailure::Final);
         // Without the box, the compiler cannot prove that a caller's future is `Send`.
         let mut sent = requests.map_ok(send).try_buffered(streams).boxed();
         while let Some(before) = sent.next().await {

@@ -3,21 +3,27 @@
 use http::HeaderName;
 use http::header::IF_MATCH;
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::download::REPR_DIGEST;
 use super::error::ClientError;
-use super::request::{Request, Upload};
-use super::source::Source;
+use super::request::{DirectoryRequest, UploadBody};
+use super::source::UploadSource;
 use ringmaster_protocol::api;
-use ringmaster_protocol::uploads::{BeginParts, CompleteParts, PartInfo, PartsInfo, PartsPage};
+use ringmaster_protocol::uploads::{
+    BeginPartsRequest, CompletePartsRequest, MultipartUploadInfo, PartInfo, PartListResponse,
+};
 
-impl Directory {
+impl DirectoryClient {
     /// Begins a multipart upload. It expires a day after its last part.
     ///
     /// # Errors
     /// As for a write or an update of the target file.
-    pub async fn begin_parts(&self, begin: &BeginParts, if_match: Option<&str>) -> Result<PartsInfo, ClientError> {
-        let mut request = Request::change("/uploads/parts", self.next_key(), begin)?;
+    pub async fn begin_parts(
+        &self,
+        begin: &BeginPartsRequest,
+        if_match: Option<&str>,
+    ) -> Result<MultipartUploadInfo, ClientError> {
+        let mut request = DirectoryRequest::change("/uploads/parts", self.next_key(), begin)?;
         if let Some(etag) = if_match {
             request.set(IF_MATCH, etag)?;
         }
@@ -28,16 +34,16 @@ impl Directory {
     ///
     /// # Errors
     /// `not_found` if the upload no longer exists, `change_under_way` if it is being completed.
-    pub async fn put_part(&self, upload_id: &str, part: u32, source: Source) -> Result<PartInfo, ClientError> {
+    pub async fn put_part(&self, upload_id: &str, part: u32, source: UploadSource) -> Result<PartInfo, ClientError> {
         use base64::Engine as _;
-        let upload = Upload { source: source.clone(), progress: None };
-        let mut request = Request::put(format!("/uploads/parts/{upload_id}"), upload).query("part", part);
+        let upload = UploadBody { source: source.clone(), progress: None };
+        let mut request = DirectoryRequest::put(format!("/uploads/parts/{upload_id}"), upload).query("part", part);
         if let Some(digest) = source.digest() {
             let digest = base64::prelude::BASE64_STANDARD.encode(digest.0);
             request.set(REPR_DIGEST, &format!("sha-256=:{digest}:"))?;
         }
         let stored: PartInfo = self.call_json(&request).await?;
-        match source.sent() {
+        match source.sent_digest() {
             Some(sent) if stored.sha256 != sent.to_string() => Err(ClientError::untrusted(format!(
                 "part {part} was not stored as sent (its SHA-256 is {}, expected {sent}): upload it again",
                 stored.sha256
@@ -50,8 +56,8 @@ impl Directory {
     ///
     /// # Errors
     /// `not_found` if the upload no longer exists.
-    pub async fn parts(&self, upload_id: &str, cursor: Option<&str>) -> Result<PartsPage, ClientError> {
-        let request = Request::get(format!("/uploads/parts/{upload_id}")).query("limit", 1000);
+    pub async fn parts(&self, upload_id: &str, cursor: Option<&str>) -> Result<PartListResponse, ClientError> {
+        let request = DirectoryRequest::get(format!("/uploads/parts/{upload_id}")).query("limit", 1000);
         self.call_json(&request.query_opt("cursor", cursor)).await
     }
 
@@ -63,11 +69,11 @@ impl Directory {
     pub async fn complete_parts(
         &self,
         upload_id: &str,
-        complete: &CompleteParts,
+        complete: &CompletePartsRequest,
         if_match: Option<&str>,
-    ) -> Result<api::Stat, ClientError> {
+    ) -> Result<api::EntryInfo, ClientError> {
         let path = format!("/uploads/parts/{upload_id}/complete");
-        let mut request = Request::change(path, self.next_key(), complete)?;
+        let mut request = DirectoryRequest::change(path, self.next_key(), complete)?;
         if let Some(etag) = if_match {
             request.set(IF_MATCH, etag)?;
         }

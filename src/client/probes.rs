@@ -15,58 +15,58 @@ use url::Url;
 use ringmaster_trust::{HttpClient, HttpRequest};
 
 /// An older probe is not shared, because its connection may be dead.
-const JOINED_WITHIN: Duration = Duration::from_millis(200);
+const MAX_SHARED_PROBE_AGE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Word {
+pub(super) enum NodeProbeResult {
     Ready,
     NotReady,
-    Nothing,
+    NoResponse,
 }
 
-struct Probe {
-    begun: Instant,
+struct InFlightProbe {
+    started: Instant,
     /// Weak, so that the probe is cancelled when its last caller leaves.
-    answer: WeakShared<BoxFuture<'static, (Word, Duration)>>,
+    response: WeakShared<BoxFuture<'static, (NodeProbeResult, Duration)>>,
 }
 
 /// The probes in flight, by URL.
 #[derive(Default)]
-pub(super) struct Probes(Mutex<HashMap<Url, Probe>>);
+pub(super) struct SharedNodeProbes(Mutex<HashMap<Url, InFlightProbe>>);
 
-impl Probes {
+impl SharedNodeProbes {
     /// Probes `path` on the node at `url`, or joins a probe in flight. Returns the result and the latency.
-    pub(super) async fn ask(&self, http: &HttpClient, url: &Url, path: &str) -> (Word, Duration) {
-        let mut at = url.clone();
-        at.set_path(path);
-        at.set_query(None);
-        self.join(at, |at| word_of(http.get(at)).boxed()).await
+    pub(super) async fn probe(&self, http: &HttpClient, url: &Url, path: &str) -> (NodeProbeResult, Duration) {
+        let mut probe_url = url.clone();
+        probe_url.set_path(path);
+        probe_url.set_query(None);
+        self.join(probe_url, |probe_url| send_probe(http.get(probe_url)).boxed()).await
     }
 
     fn join(
         &self,
-        at: Url,
-        ask: impl FnOnce(Url) -> BoxFuture<'static, Word>,
-    ) -> Shared<BoxFuture<'static, (Word, Duration)>> {
+        probe_url: Url,
+        send: impl FnOnce(Url) -> BoxFuture<'static, NodeProbeResult>,
+    ) -> Shared<BoxFuture<'static, (NodeProbeResult, Duration)>> {
         let mut probes = self.0.lock();
-        probes.retain(|_, probe| probe.begun.elapsed() < JOINED_WITHIN);
-        if let Some(answer) = probes.get(&at).and_then(|probe| probe.answer.upgrade()) {
-            return answer;
+        probes.retain(|_, probe| probe.started.elapsed() < MAX_SHARED_PROBE_AGE);
+        if let Some(response) = probes.get(&probe_url).and_then(|probe| probe.response.upgrade()) {
+            return response;
         }
-        let (begun, answer) = (Instant::now(), ask(at.clone()));
-        let answer = answer.map(move |word| (word, begun.elapsed())).boxed().shared();
-        if let Some(weak) = answer.downgrade() {
-            probes.insert(at, Probe { begun, answer: weak });
+        let (started, response) = (Instant::now(), send(probe_url.clone()));
+        let response = response.map(move |status| (status, started.elapsed())).boxed().shared();
+        if let Some(weak) = response.downgrade() {
+            probes.insert(probe_url, InFlightProbe { started, response: weak });
         }
-        answer
+        response
     }
 }
 
-async fn word_of(question: HttpRequest) -> Word {
-    match question.send().await {
-        Ok(answer) if answer.status().is_success() => Word::Ready,
-        Ok(_) => Word::NotReady,
-        Err(_) => Word::Nothing,
+async fn send_probe(request: HttpRequest) -> NodeProbeResult {
+    match request.send().await {
+        Ok(response) if response.status().is_success() => NodeProbeResult::Ready,
+        Ok(_) => NodeProbeResult::NotReady,
+        Err(_) => NodeProbeResult::NoResponse,
     }
 }
 
@@ -77,27 +77,27 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_thousand_who_wonder_ask_once() {
-        let (probes, asked) = (Probes::default(), AtomicU32::new(0));
-        let at = Url::parse("http://127.0.0.1:7000/readyz").expect("a url");
-        let ask = |takes: u64| {
-            probes.join(at.clone(), |_| {
-                asked.fetch_add(1, Ordering::Relaxed);
+    async fn concurrent_callers_share_one_probe() {
+        let (probes, sent) = (SharedNodeProbes::default(), AtomicU32::new(0));
+        let probe_url = Url::parse("http://127.0.0.1:7000/readyz").expect("a url");
+        let send = |takes: u64| {
+            probes.join(probe_url.clone(), |_| {
+                sent.fetch_add(1, Ordering::Relaxed);
                 async move {
                     tokio::time::sleep(Duration::from_millis(takes)).await;
-                    Word::Ready
+                    NodeProbeResult::Ready
                 }
                 .boxed()
             })
         };
-        let words = futures_util::future::join_all((0..1000).map(|_| ask(100))).await;
-        let word = (Word::Ready, Duration::from_millis(100));
-        assert_eq!((words, asked.load(Ordering::Relaxed)), (vec![word; 1000], 1));
+        let words = futures_util::future::join_all((0..1000).map(|_| send(100))).await;
+        let status = (NodeProbeResult::Ready, Duration::from_millis(100));
+        assert_eq!((words, sent.load(Ordering::Relaxed)), (vec![status; 1000], 1));
 
-        let stuck = ask(1_000_000);
-        tokio::time::sleep(JOINED_WITHIN).await;
-        assert_eq!(ask(100).await.0, Word::Ready, "who comes later does not wait for one that is stuck");
+        let stuck = send(1_000_000);
+        tokio::time::sleep(MAX_SHARED_PROBE_AGE).await;
+        assert_eq!(send(100).await.0, NodeProbeResult::Ready, "who comes later does not wait for one that is stuck");
         drop(stuck);
-        assert_eq!(asked.load(Ordering::Relaxed), 3);
+        assert_eq!(sent.load(Ordering::Relaxed), 3);
     }
 }

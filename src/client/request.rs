@@ -9,30 +9,30 @@ use serde::Serialize;
 use url::Url;
 
 use super::error::ClientError;
-use super::source::{Progress, Source};
+use super::source::{ProgressCallback, UploadSource};
 use ringmaster_protocol::{api, uploads};
 
 #[derive(Clone, Debug)]
 pub(super) enum RequestBody {
     Empty,
     Json(Bytes),
-    Source(Upload),
+    Source(UploadBody),
 }
 
 #[derive(Clone)]
-pub(super) struct Upload {
-    pub(super) source: Source,
-    pub(super) progress: Option<Progress>,
+pub(super) struct UploadBody {
+    pub(super) source: UploadSource,
+    pub(super) progress: Option<ProgressCallback>,
 }
 
-impl std::fmt::Debug for Upload {
+impl std::fmt::Debug for UploadBody {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.source.fmt(f)
     }
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Request {
+pub(super) struct DirectoryRequest {
     pub(super) method: Method,
     path: Cow<'static, str>,
     query: Vec<(&'static str, String)>,
@@ -46,7 +46,7 @@ pub(super) struct Request {
     pub(super) prefers_leader: bool,
 }
 
-impl Request {
+impl DirectoryRequest {
     pub(super) fn get(path: impl Into<Cow<'static, str>>) -> Self {
         Self {
             method: Method::GET,
@@ -60,7 +60,8 @@ impl Request {
         }
     }
 
-    /// A small query that often follows a change. A follower would first ask the leader, and then wait to apply that change.
+    /// A small query that often follows a change. A follower would first ask the leader, and then wait to apply that
+    /// change.
     pub(super) fn get_from_leader(path: &'static str) -> Self {
         Self { prefers_leader: true, ..Self::get(path) }
     }
@@ -95,12 +96,12 @@ impl Request {
     ///
     /// # Errors
     /// When the key cannot be a header.
-    pub(super) fn upload(path: &'static str, key: String, upload: Upload) -> Result<Self, ClientError> {
+    pub(super) fn upload(path: &'static str, key: String, upload: UploadBody) -> Result<Self, ClientError> {
         Self { method: Method::PUT, body: RequestBody::Source(upload), ..Self::get(path) }.with_key(key)
     }
 
     /// The bytes of a tus upload from `offset` on.
-    pub(super) fn patch(path: String, offset: u64, upload: Upload) -> Result<Self, ClientError> {
+    pub(super) fn patch(path: String, offset: u64, upload: UploadBody) -> Result<Self, ClientError> {
         let mut request = Self { method: Method::PATCH, body: RequestBody::Source(upload), ..Self::get(path) };
         request.set(HeaderName::from_static(uploads::RESUMABLE), uploads::VERSION)?;
         request.set(CONTENT_TYPE, uploads::OFFSET_OCTETS)?;
@@ -109,7 +110,7 @@ impl Request {
     }
 
     /// An idempotent `PUT`, which needs no key.
-    pub(super) fn put(path: String, upload: Upload) -> Self {
+    pub(super) fn put(path: String, upload: UploadBody) -> Self {
         Self { method: Method::PUT, body: RequestBody::Source(upload), ..Self::get(path) }
     }
 
@@ -145,7 +146,7 @@ impl Request {
     }
 
     /// Names the file in the query.
-    pub(super) fn file(self, file: &api::FileName) -> Self {
+    pub(super) fn file(self, file: &api::FileSelector) -> Self {
         self.query_opt("file_id", file.file_id)
             .query_opt("owner", file.owner.as_deref())
             .query_opt("path", file.path.as_deref())

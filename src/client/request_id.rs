@@ -11,8 +11,8 @@ tokio::task_local! {
 }
 
 /// Runs `handler` with `id` as the current request id. Spawned tasks do not inherit the id.
-pub async fn in_request<F: Future>(id: &str, answer: F) -> F::Output {
-    CURRENT.scope(Arc::from(id), answer).await
+pub async fn in_request<F: Future>(id: &str, handler: F) -> F::Output {
+    CURRENT.scope(Arc::from(id), handler).await
 }
 
 /// The id of the request that the current task is handling.
@@ -21,18 +21,18 @@ pub fn current() -> Option<Arc<str>> {
 }
 
 /// Wraps a stream so that it keeps the current request id after the response headers are sent.
-pub fn carried<S: Stream + Unpin>(stream: S) -> Carried<S> {
-    Carried { id: current(), stream }
+pub fn with_current_id<S: Stream + Unpin>(stream: S) -> RequestIdStream<S> {
+    RequestIdStream { id: current(), stream }
 }
 
 /// A stream that is polled with a captured request id.
 #[derive(Debug)]
-pub struct Carried<S> {
+pub struct RequestIdStream<S> {
     id: Option<Arc<str>>,
     stream: S,
 }
 
-impl<S: Stream + Unpin> Stream for Carried<S> {
+impl<S: Stream + Unpin> Stream for RequestIdStream<S> {
     type Item = S::Item;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<S::Item>> {
@@ -50,12 +50,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_id_is_known_inside_and_by_streams_that_outlive_the_answer() {
+    async fn id_is_visible_in_handler_and_streams_that_outlive_it() {
         assert_eq!(current(), None);
         let seen = |()| current().map(|id| id.to_string());
         let stream = in_request("a-1", async {
             assert_eq!(current().as_deref(), Some("a-1"));
-            carried(futures_util::stream::iter([()]).map(seen))
+            with_current_id(futures_util::stream::iter([()]).map(seen))
         });
         let mut stream = stream.await;
         assert_eq!(current(), None);

@@ -9,30 +9,32 @@ use serde::de::DeserializeOwned;
 use url::Url;
 
 use super::error::ClientError;
-use super::retry::Failure;
+use super::retry::AttemptFailure;
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::{Code, Problem};
 
 /// Limit for a buffered response; fits a page of a listing with long names.
-const MAX_ANSWER_BYTES: usize = 32 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 32 * 1024 * 1024;
 /// Limit for the body of an error response.
 const MAX_PROBLEM_BYTES: usize = 64 * 1024;
 
 /// A complete 2xx response.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct BufferedResponse {
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
 }
 
-impl Answer {
+impl BufferedResponse {
     /// Reads the body. The request may have taken effect, so an interrupted body is an unknown outcome.
-    pub(super) async fn read(node: &Url, mut response: Response, limit: Duration) -> Result<Self, Failure> {
+    pub(super) async fn read(node: &Url, mut response: Response, limit: Duration) -> Result<Self, AttemptFailure> {
         let headers = response.headers().clone();
-        match tokio::time::timeout(limit, body_of(&mut response, MAX_ANSWER_BYTES)).await {
+        match tokio::time::timeout(limit, read_body(&mut response, MAX_RESPONSE_BYTES)).await {
             Ok(Some(body)) => Ok(Self { headers, body }),
-            Ok(None) => Err(Failure::Unknown { cause: format!("{node}: the response was interrupted"), silent: true }),
-            Err(_) => Err(Failure::Unknown { cause: format!("{node}: the response stalled"), silent: true }),
+            Ok(None) => {
+                Err(AttemptFailure::Unknown { cause: format!("{node}: the response was interrupted"), silent: true })
+            }
+            Err(_) => Err(AttemptFailure::Unknown { cause: format!("{node}: the response stalled"), silent: true }),
         }
     }
 
@@ -49,33 +51,35 @@ impl Answer {
 }
 
 /// Classifies a non-2xx response.
-pub(super) async fn said_no(node: &Url, mut response: Response, limit: Duration) -> Failure {
+pub(super) async fn failure_from_response(node: &Url, mut response: Response, limit: Duration) -> AttemptFailure {
     let status = response.status();
     let headers = response.headers().clone();
-    let body = tokio::time::timeout(limit, body_of(&mut response, MAX_PROBLEM_BYTES)).await.ok().flatten();
-    meaning(node, status, &headers, &body.unwrap_or_default())
+    let body = tokio::time::timeout(limit, read_body(&mut response, MAX_PROBLEM_BYTES)).await.ok().flatten();
+    classify(node, status, &headers, &body.unwrap_or_default())
 }
 
-fn meaning(node: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Failure {
+fn classify(node: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> AttemptFailure {
     let problem: Option<Problem> = serde_json::from_slice(body).ok();
-    let said = problem.as_ref().map_or_else(|| format!("returned {status}"), |problem| problem.detail.clone());
-    let cause = format!("{}: {said}", node.origin().ascii_serialization());
+    let detail = problem.as_ref().map_or_else(|| format!("returned {status}"), |problem| problem.detail.clone());
+    let cause = format!("{}: {detail}", node.origin().ascii_serialization());
     match status {
         // The node is temporarily unavailable or at a limit. Another node, or a later attempt, may succeed.
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
             let code = problem.as_ref().and_then(|problem| Code::parse(&problem.code));
-            Failure::NotNow { cause, code, retry_after: retry_after(headers) }
+            AttemptFailure::Unavailable { cause, code, retry_after: retry_after(headers) }
         }
         // The body did not reach the node completely, which says nothing about the request or its earlier attempts.
-        StatusCode::BAD_REQUEST if retry_after(headers).is_some() => Failure::BrokeOff { cause },
+        StatusCode::BAD_REQUEST if retry_after(headers).is_some() => AttemptFailure::Interrupted { cause },
         // 502 comes from a proxy, which does not know the outcome either.
-        StatusCode::GATEWAY_TIMEOUT | StatusCode::BAD_GATEWAY => Failure::Unknown { cause, silent: false },
-        _ => Failure::Final(ClientError::refused(problem.unwrap_or_else(|| unexplained(node, status, headers)))),
+        StatusCode::GATEWAY_TIMEOUT | StatusCode::BAD_GATEWAY => AttemptFailure::Unknown { cause, silent: false },
+        _ => AttemptFailure::Final(ClientError::refused(
+            problem.unwrap_or_else(|| problem_from_status(node, status, headers)),
+        )),
     }
 }
 
 /// Builds a problem for a response that lacks one: a response to `HEAD`, or from a server other than Ringmaster.
-fn unexplained(node: &Url, status: StatusCode, headers: &HeaderMap) -> Problem {
+fn problem_from_status(node: &Url, status: StatusCode, headers: &HeaderMap) -> Problem {
     // Infer a code only if no other code has this status.
     let mut codes = Code::ALL.iter().filter(|code| code.status() == status.as_u16());
     let code = codes.next().filter(|_| codes.next().is_none());
@@ -95,10 +99,10 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// Returns the body, or `None` if it is interrupted or exceeds `max_bytes`.
-async fn body_of(response: &mut Response, most: usize) -> Option<Bytes> {
+async fn read_body(response: &mut Response, max_bytes: usize) -> Option<Bytes> {
     let mut body = BytesMut::new();
     while let Some(chunk) = response.chunk().await.ok()? {
-        if body.len() + chunk.len() > most {
+        if body.len() + chunk.len() > max_bytes {
             return None;
         }
         body.extend_from_slice(&chunk);

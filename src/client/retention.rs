@@ -1,26 +1,26 @@
 //! Calls for the retention settings of directories.
 
-use super::directory::Directory;
+use super::directory::DirectoryClient;
 use super::error::ClientError;
-use super::request::Request;
-use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::retention::{Retention, Retentions, SetRetention};
+use super::request::DirectoryRequest;
+use ringmaster_protocol::api::FileSelector;
+use ringmaster_protocol::retention::{RetentionInfo, RetentionList, SetRetentionRequest};
 
-impl Directory {
+impl DirectoryClient {
     /// The effective retention of a file, or of a directory's contents.
     ///
     /// # Errors
     /// `not_found` if the entry does not exist.
-    pub async fn retention(&self, file: &FileName) -> Result<Retention, ClientError> {
-        self.call_json(&Request::get("/retention").file(file)).await
+    pub async fn retention(&self, file: &FileSelector) -> Result<RetentionInfo, ClientError> {
+        self.call_json(&DirectoryRequest::get("/retention").file(file)).await
     }
 
     /// The directories in the caller's tree that have their own retention settings.
     ///
     /// # Errors
     /// As every call.
-    pub async fn retentions(&self) -> Result<Retentions, ClientError> {
-        self.call_json(&Request::get("/retention/all")).await
+    pub async fn retentions(&self) -> Result<RetentionList, ClientError> {
+        self.call_json(&DirectoryRequest::get("/retention/all")).await
     }
 
     /// Sets all three retention values of a directory.
@@ -28,7 +28,7 @@ impl Directory {
     /// # Errors
     /// `forbidden` unless the caller owns the directory, `invalid_request` for a file or a value out of bounds,
     /// `quota_exceeded` if too many directories have their own settings.
-    pub async fn set_retention(&self, values: &SetRetention) -> Result<(), ClientError> {
-        self.call(&Request::change("/retention", self.next_key(), values)?).await.map(drop)
+    pub async fn set_retention(&self, values: &SetRetentionRequest) -> Result<(), ClientError> {
+        self.call(&DirectoryRequest::change("/retention", self.next_key(), values)?).await.map(drop)
     }
 }

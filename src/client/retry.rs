@@ -6,7 +6,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::error::ClientError;
-use super::nodes::Nodes;
+use super::nodes::NodeSelector;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::problem::Code;
 
@@ -16,12 +16,12 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(2);
 /// the end of a long transfer.
 const MAX_EXTENSIONS: u32 = 8;
 /// See [`RetryBudget`].
-const REPEATS: usize = 256;
-const BEYOND_BUDGET: Duration = Duration::from_secs(1);
+const RETRY_PERMITS: usize = 256;
+const MAX_PERMIT_WAIT: Duration = Duration::from_secs(1);
 
 /// Timeouts and backoff of a [`super::DirectoryClient`].
 #[derive(Clone, Debug)]
-pub struct Limits {
+pub struct ClientTimeouts {
     /// Time from the first attempt until the client gives up, excluding data transfer. The last attempt may run beyond
     /// it if all earlier ones are known to have had no effect.
     pub retry_for: Duration,
@@ -36,7 +36,7 @@ pub struct Limits {
     pub max_backoff: Duration,
 }
 
-impl Default for Limits {
+impl Default for ClientTimeouts {
     fn default() -> Self {
         Self {
             retry_for: Duration::from_secs(30),
@@ -51,24 +51,24 @@ impl Default for Limits {
 
 /// The reason why one attempt failed.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum AttemptFailure {
     /// A retry cannot succeed.
     Final(ClientError),
     /// The connection failed. Nothing was sent, and a retry may succeed.
     Unreachable { cause: String },
     /// The exchange was interrupted. It had no effect, and a retry may succeed.
-    BrokeOff { cause: String },
+    Interrupted { cause: String },
     /// The node reported that it is temporarily unavailable. The request had no effect.
-    NotNow { cause: String, code: Option<Code>, retry_after: Option<Duration> },
+    Unavailable { cause: String, code: Option<Code>, retry_after: Option<Duration> },
     /// The request may have taken effect; a retry with the same key finds out. `silent` means that the node did not
     /// respond.
     Unknown { cause: String, silent: bool },
 }
 
-impl Failure {
+impl AttemptFailure {
     /// Whether the node failed to respond.
-    pub(super) const fn is_silence(&self) -> bool {
-        matches!(self, Self::Unreachable { .. } | Self::BrokeOff { .. } | Self::Unknown { silent: true, .. })
+    pub(super) const fn is_unresponsive(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::Interrupted { .. } | Self::Unknown { silent: true, .. })
     }
 }
 
@@ -78,49 +78,49 @@ pub(super) struct RetryBudget(Semaphore);
 
 impl Default for RetryBudget {
     fn default() -> Self {
-        Self(Semaphore::new(REPEATS))
+        Self(Semaphore::new(RETRY_PERMITS))
     }
 }
 
 impl RetryBudget {
     /// Adds one permit after a response.
-    pub(super) fn answered(&self) {
-        if self.0.available_permits() < REPEATS {
+    pub(super) fn replenish(&self) {
+        if self.0.available_permits() < RETRY_PERMITS {
             self.0.add_permits(1);
         }
     }
 
-    async fn repeat(&self) {
-        if let Ok(Ok(permit)) = tokio::time::timeout(BEYOND_BUDGET, self.0.acquire()).await {
+    async fn acquire(&self) {
+        if let Ok(Ok(permit)) = tokio::time::timeout(MAX_PERMIT_WAIT, self.0.acquire()).await {
             permit.forget();
         }
     }
 }
 
 /// The retry state of one call.
-pub(super) struct Attempts<'a> {
-    limits: &'a Limits,
-    nodes: &'a Nodes,
-    repeats: &'a RetryBudget,
+pub(super) struct CallAttempts<'a> {
+    limits: &'a ClientTimeouts,
+    nodes: &'a NodeSelector,
+    budget: &'a RetryBudget,
     clock: &'a SharedClock,
     started: Instant,
     deadline: Instant,
     failed: u32,
-    broken: u32,
+    interruptions: u32,
     extensions: u32,
     /// The idempotency key; `None` for a read.
     key: Option<String>,
     /// Whether an attempt may have taken effect.
     unknown: bool,
     /// The code from the last node that reported being unavailable.
-    said: Option<Code>,
+    reported_code: Option<Code>,
 }
 
-impl<'a> Attempts<'a> {
+impl<'a> CallAttempts<'a> {
     pub(super) fn new(
-        limits: &'a Limits,
-        nodes: &'a Nodes,
-        repeats: &'a RetryBudget,
+        limits: &'a ClientTimeouts,
+        nodes: &'a NodeSelector,
+        budget: &'a RetryBudget,
         clock: &'a SharedClock,
         key: Option<String>,
     ) -> Self {
@@ -129,16 +129,16 @@ impl<'a> Attempts<'a> {
         Self {
             limits,
             nodes,
-            repeats,
+            budget,
             clock,
             started,
             deadline,
             failed: 0,
-            broken: 0,
+            interruptions: 0,
             extensions: 0,
             key,
             unknown: false,
-            said: None,
+            reported_code: None,
         }
     }
 
@@ -150,13 +150,13 @@ impl<'a> Attempts<'a> {
     /// gets as long as the first attempt: cutting it off at the deadline would turn a definite refusal into an unknown
     /// outcome.
     pub(super) fn limit(&self) -> Duration {
-        let most = if self.unknown { self.remaining() } else { self.limits.retry_for };
-        self.limits.answer.min(most).max(Duration::from_millis(1))
+        let max = if self.unknown { self.remaining() } else { self.limits.retry_for };
+        self.limits.answer.min(max).max(Duration::from_millis(1))
     }
 
     /// How many attempts reached a node but got no response.
-    pub(super) const fn broken(&self) -> u32 {
-        self.broken
+    pub(super) const fn interruptions(&self) -> u32 {
+        self.interruptions
     }
 
     /// Extends the deadline by the time `spent` transferring a body, a bounded number of times.
@@ -179,19 +179,19 @@ impl<'a> Attempts<'a> {
     ///
     /// # Errors
     /// If the failure is final, or the wait would pass the deadline.
-    pub(super) async fn after(&mut self, failure: Failure) -> Result<(), ClientError> {
-        let is_unreachable = matches!(failure, Failure::Unreachable { .. });
-        self.broken += u32::from(failure.is_silence() && !is_unreachable);
-        let is_doubled = matches!(failure, Failure::Unknown { silent: true, .. });
+    pub(super) async fn wait_to_retry(&mut self, failure: AttemptFailure) -> Result<(), ClientError> {
+        let is_unreachable = matches!(failure, AttemptFailure::Unreachable { .. });
+        self.interruptions += u32::from(failure.is_unresponsive() && !is_unreachable);
+        let may_duplicate = matches!(failure, AttemptFailure::Unknown { silent: true, .. });
         // A timeout carries no reason, so it does not replace the last reported code.
-        if let Failure::NotNow { code, .. } = &failure {
-            self.said = *code;
+        if let AttemptFailure::Unavailable { code, .. } = &failure {
+            self.reported_code = *code;
         }
         let (cause, retry_after) = match failure {
-            Failure::Final(mut error) => {
+            AttemptFailure::Final(mut error) => {
                 if self.unknown
                     && let Some(key) = &self.key
-                    && error.is_of_one_attempt()
+                    && error.is_attempt_specific()
                 {
                     let message =
                         format!("an earlier attempt may have made the change; the last attempt failed: {error}");
@@ -200,23 +200,23 @@ impl<'a> Attempts<'a> {
                 error.after_unknown = self.unknown;
                 return Err(error);
             }
-            Failure::Unreachable { cause } | Failure::BrokeOff { cause } => (cause, None),
-            Failure::NotNow { cause, retry_after, .. } => (cause, retry_after),
-            Failure::Unknown { cause, .. } => {
+            AttemptFailure::Unreachable { cause } | AttemptFailure::Interrupted { cause } => (cause, None),
+            AttemptFailure::Unavailable { cause, retry_after, .. } => (cause, retry_after),
+            AttemptFailure::Unknown { cause, .. } => {
                 self.unknown = true;
                 (cause, None)
             }
         };
-        let goes_elsewhere = is_unreachable && self.failed == 0 && self.nodes.any_is_fresh();
-        let backoff = if goes_elsewhere { Duration::ZERO } else { self.backoff() };
+        let fails_over = is_unreachable && self.failed == 0 && self.nodes.has_healthy();
+        let backoff = if fails_over { Duration::ZERO } else { self.backoff() };
         let wait = backoff.max(retry_after.unwrap_or_default().min(MAX_RETRY_AFTER));
         self.failed = self.failed.saturating_add(1);
         if wait >= self.remaining() {
             return Err(self.give_up(&cause));
         }
         tokio::time::sleep(wait).await;
-        if is_doubled {
-            self.repeats.repeat().await;
+        if may_duplicate {
+            self.budget.acquire().await;
         }
         Ok(())
     }
@@ -230,7 +230,7 @@ impl<'a> Attempts<'a> {
             ),
             _ => {
                 let message = format!("no directory node could serve the request within {spent:.1} s ({cause})");
-                ClientError::not_now(self.said, message)
+                ClientError::unavailable_with_code(self.reported_code, message)
             }
         }
     }
@@ -249,61 +249,62 @@ mod tests {
 
     /// Applies `failures` to a call with `nodes` nodes. Returns whether it waited after each, and the number of
     /// interruptions.
-    async fn after(nodes: u16, failures: &[fn(String) -> Failure]) -> (Vec<bool>, u32) {
-        let (clock, limits, budget) = (SharedClock::system(), Limits::default(), RetryBudget::default());
+    async fn after(nodes: u16, failures: &[fn(String) -> AttemptFailure]) -> (Vec<bool>, u32) {
+        let (clock, limits, budget) = (SharedClock::system(), ClientTimeouts::default(), RetryBudget::default());
         let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}").parse().expect("a url"));
-        let nodes = Nodes::new(urls.collect(), false, clock.clone()).expect("nodes");
-        let mut attempts = Attempts::new(&limits, &nodes, &budget, &clock, None);
+        let nodes = NodeSelector::new(urls.collect(), false, clock.clone()).expect("nodes");
+        let mut attempts = CallAttempts::new(&limits, &nodes, &budget, &clock, None);
         let mut waited = Vec::new();
         for failure in failures {
-            let begun = Instant::now();
+            let started = Instant::now();
             nodes.failed(&nodes.choose(false), true);
-            attempts.after(failure(String::new())).await.expect("another attempt");
-            waited.push(begun.elapsed() >= limits.min_backoff / 2);
+            attempts.wait_to_retry(failure(String::new())).await.expect("another attempt");
+            waited.push(started.elapsed() >= limits.min_backoff / 2);
         }
-        (waited, attempts.broken())
+        (waited, attempts.interruptions())
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_is_not_there_costs_no_wait_while_another_is_left() {
-        let (unreachable, broke_off) = (|cause| Failure::Unreachable { cause }, |cause| Failure::BrokeOff { cause });
+    async fn fails_over_from_unreachable_node_without_backoff() {
+        let (unreachable, interrupted) =
+            (|cause| AttemptFailure::Unreachable { cause }, |cause| AttemptFailure::Interrupted { cause });
         assert_eq!(
             after(3, &[unreachable, unreachable]).await,
             (vec![false, true], 0),
             "once, and no body is held back"
         );
         assert_eq!(after(1, &[unreachable]).await, (vec![true], 0), "the only node gets time");
-        assert_eq!(after(3, &[broke_off]).await, (vec![true], 1));
+        assert_eq!(after(3, &[interrupted]).await, (vec![true], 1));
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_deadline_does_not_turn_a_refusal_into_an_unknown_outcome() {
         let (clock, budget) = (SharedClock::system(), RetryBudget::default());
         let nodes =
-            Nodes::new(vec!["http://127.0.0.1:1".parse().expect("a url")], false, clock.clone()).expect("nodes");
-        let limits = Limits::default();
-        let mut attempts = Attempts::new(&limits, &nodes, &budget, &clock, Some("key".to_owned()));
+            NodeSelector::new(vec!["http://127.0.0.1:1".parse().expect("a url")], false, clock.clone()).expect("nodes");
+        let limits = ClientTimeouts::default();
+        let mut attempts = CallAttempts::new(&limits, &nodes, &budget, &clock, Some("key".to_owned()));
         tokio::time::sleep(limits.retry_for - 2 * limits.min_backoff).await;
-        let refusal = Failure::NotNow { cause: String::new(), code: None, retry_after: None };
-        attempts.after(refusal).await.expect("another attempt");
+        let refusal = AttemptFailure::Unavailable { cause: String::new(), code: None, retry_after: None };
+        attempts.wait_to_retry(refusal).await.expect("another attempt");
         assert_eq!(attempts.limit(), limits.answer);
-        attempts.after(Failure::Unknown { cause: String::new(), silent: true }).await.ok();
+        attempts.wait_to_retry(AttemptFailure::Unknown { cause: String::new(), silent: true }).await.ok();
         assert!(attempts.limit() < 2 * limits.min_backoff, "once the outcome is unknown, the deadline applies");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn beyond_the_budget_answers_allow_repeats() {
-        let (budget, begun) = (RetryBudget::default(), Instant::now());
-        for _ in 0..REPEATS {
-            budget.repeat().await;
+    async fn responses_replenish_exhausted_retry_budget() {
+        let (budget, started) = (RetryBudget::default(), Instant::now());
+        for _ in 0..RETRY_PERMITS {
+            budget.acquire().await;
         }
-        assert_eq!(begun.elapsed(), Duration::ZERO, "a fail-over has all who wait go on at once");
-        budget.answered();
-        budget.repeat().await;
-        assert_eq!(begun.elapsed(), Duration::ZERO);
-        budget.repeat().await;
-        assert_eq!(begun.elapsed(), BEYOND_BUDGET, "nobody is kept for good");
-        (0..2 * REPEATS).for_each(|_| budget.answered());
-        assert_eq!(budget.0.available_permits(), REPEATS);
+        assert_eq!(started.elapsed(), Duration::ZERO, "a fail-over has all who wait go on at once");
+        budget.replenish();
+        budget.acquire().await;
+        assert_eq!(started.elapsed(), Duration::ZERO);
+        budget.acquire().await;
+        assert_eq!(started.elapsed(), MAX_PERMIT_WAIT, "nobody is kept for good");
+        (0..2 * RETRY_PERMITS).for_each(|_| budget.replenish());
+        assert_eq!(budget.0.available_permits(), RETRY_PERMITS);
     }
 }

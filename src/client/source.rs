@@ -22,28 +22,28 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::error::ClientError;
-use super::spool::{Kept, Spool};
-use ringmaster_platform::hashing::{Hasher, sha256};
-use ringmaster_platform::local::{self, Kind};
+use super::spool::{Spool, SpoolStorage};
+use ringmaster_platform::hashing::{Sha256Hasher, sha256};
+use ringmaster_platform::local::{self, LocalFileKind};
 use ringmaster_types::Sha256;
 
 /// A file up to this size is hashed before it is sent, so that the node can reject corrupt data; the second read hits
 /// the page cache. A larger file would be read from disk twice, so its digest is compared after the upload.
-const HASHED_BEFORE: u64 = 64 << 20;
+const MAX_PREHASH_BYTES: u64 = 64 << 20;
 /// The size of one read from a file.
-const CHUNK: usize = 256 * 1024;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// A reader for one pass over a source.
 pub type SourceReader = Box<dyn AsyncRead + Send + Unpin>;
 /// Receives the number of bytes sent in the current attempt. The count restarts at 0 with each attempt.
-pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
+pub type ProgressCallback = Arc<dyn Fn(u64) + Send + Sync>;
 
-type Open = dyn Fn() -> BoxFuture<'static, io::Result<SourceReader>> + Send + Sync;
-type OpenAt = dyn Fn(u64) -> io::Result<SourceReader> + Send + Sync;
+type OpenSourceFn = dyn Fn() -> BoxFuture<'static, io::Result<SourceReader>> + Send + Sync;
+type OpenSourceAtFn = dyn Fn(u64) -> io::Result<SourceReader> + Send + Sync;
 
 /// The content of an upload.
 #[derive(Clone)]
-pub struct Source {
+pub struct UploadSource {
     name: String,
     length: u64,
     /// The modification time of a file that the user specified, in fractional Unix seconds.
@@ -51,14 +51,14 @@ pub struct Source {
     /// The digest, if known before sending.
     digest: Option<Sha256>,
     /// If `digest` is unknown: the digest from the last attempt that sent all data.
-    sent: Arc<Mutex<Option<Sha256>>>,
-    open: Arc<Open>,
+    sent_digest: Arc<Mutex<Option<Sha256>>>,
+    open: Arc<OpenSourceFn>,
     /// Set if the source is seekable.
-    open_at: Option<Arc<OpenAt>>,
-    hashed: bool,
+    open_at: Option<Arc<OpenSourceAtFn>>,
+    hashed_by_caller: bool,
 }
 
-impl Source {
+impl UploadSource {
     /// Opens a local path.
     ///
     /// A regular file is opened once and read in place; the upload fails if the file changes meanwhile. A block device
@@ -72,29 +72,32 @@ impl Source {
         let name = path.display().to_string();
         // Opening a pipe blocks until it has a writer.
         blocking(move || {
-            let cannot = |error: &io::Error| ClientError::local(format_args!("cannot read {name}"), error);
-            let (file, kind) = open_any(&path).map_err(|error| cannot(&error))?;
+            let read_error = |error: &io::Error| ClientError::local(format_args!("cannot read {name}"), error);
+            let (file, kind) = open_any(&path).map_err(|error| read_error(&error))?;
             match kind {
-                Kind::File => {}
-                Kind::Block => {
-                    let length = (&file).seek(SeekFrom::End(0)).map_err(|error| cannot(&error))?;
-                    return Ok(Self::opened(name, length, None, file, None));
+                LocalFileKind::File => {}
+                LocalFileKind::Block => {
+                    let length = (&file).seek(SeekFrom::End(0)).map_err(|error| read_error(&error))?;
+                    return Ok(Self::from_open_file(name, length, None, file, None));
                 }
-                _ => return Self::kept(name, file),
+                _ => return Self::spooled(name, file),
             }
-            let seen = Seen::of(&file).map_err(|error| cannot(&error))?;
-            if seen.length > HASHED_BEFORE {
-                return Ok(Self { modified: seen.told(), ..Self::opened(name, seen.length, None, file, Some(seen)) });
+            let original = SizeAndMtime::of(&file).map_err(|error| read_error(&error))?;
+            if original.length > MAX_PREHASH_BYTES {
+                return Ok(Self {
+                    modified: original.mtime_header(),
+                    ..Self::from_open_file(name, original.length, None, file, Some(original))
+                });
             }
-            let (length, digest) = sum(&file).map_err(|error| cannot(&error))?;
-            seen.must_hold(&file).map_err(|error| cannot(&error))?;
-            if length == seen.length {
-                let source = Self::opened(name, length, Some(digest), file, Some(seen));
-                return Ok(Self { modified: seen.told(), ..source });
+            let (length, digest) = hash_file(&file).map_err(|error| read_error(&error))?;
+            original.ensure_unchanged(&file).map_err(|error| read_error(&error))?;
+            if length == original.length {
+                let source = Self::from_open_file(name, length, Some(digest), file, Some(original));
+                return Ok(Self { modified: original.mtime_header(), ..source });
             }
             // The file is unchanged, but its reported size is wrong.
-            (&file).rewind().map_err(|error| cannot(&error))?;
-            Self::kept(name, file)
+            (&file).rewind().map_err(|error| read_error(&error))?;
+            Self::spooled(name, file)
         })
         .await
     }
@@ -107,9 +110,10 @@ impl Source {
         let path = path.into();
         let name = path.display().to_string();
         blocking(move || {
-            let opened = local::open_file(&path).and_then(|file| Ok((Seen::of(&file)?, file)));
+            let opened = local::open_file(&path).and_then(|file| Ok((SizeAndMtime::of(&file)?, file)));
             let opened = opened.map_err(|error| ClientError::local(format_args!("cannot read {name}"), &error));
-            opened.map(|(seen, file)| Self::opened(name, seen.length, Some(digest), file, Some(seen)))
+            opened
+                .map(|(original, file)| Self::from_open_file(name, original.length, Some(digest), file, Some(original)))
         })
         .await
     }
@@ -120,22 +124,28 @@ impl Source {
     /// If the input cannot be read, or there is no space to spool it.
     pub async fn stream(name: impl Into<String>, from: impl Read + Send + 'static) -> Result<Self, ClientError> {
         let name = name.into();
-        blocking(move || Self::kept(name, from)).await
+        blocking(move || Self::spooled(name, from)).await
     }
 
-    fn kept(name: String, from: impl Read) -> Result<Self, ClientError> {
-        let Spool { kept, length, digest } = Spool::fill(&name, from)?;
-        Ok(match kept {
-            Kept::InMemory(bytes) => Self { digest: Some(digest), ..Self::in_memory(name, bytes) },
-            Kept::OnDisk(file) => Self::opened(name, length, Some(digest), file, None),
+    fn spooled(name: String, from: impl Read) -> Result<Self, ClientError> {
+        let Spool { storage: spooled, length, digest } = Spool::fill(&name, from)?;
+        Ok(match spooled {
+            SpoolStorage::InMemory(bytes) => Self { digest: Some(digest), ..Self::in_memory(name, bytes) },
+            SpoolStorage::OnDisk(file) => Self::from_open_file(name, length, Some(digest), file, None),
         })
     }
 
-    fn opened(name: String, length: u64, digest: Option<Sha256>, file: File, seen: Option<Seen>) -> Self {
+    fn from_open_file(
+        name: String,
+        length: u64,
+        digest: Option<Sha256>,
+        file: File,
+        original: Option<SizeAndMtime>,
+    ) -> Self {
         let file = Arc::new(file);
         let again = file.clone();
-        let open = move || std::future::ready(part_of(file.clone(), 0, length, seen)).boxed();
-        let open_at: Arc<OpenAt> = Arc::new(move |from| part_of(again.clone(), from, length, seen));
+        let open = move || std::future::ready(range_reader(file.clone(), 0, length, original)).boxed();
+        let open_at: Arc<OpenSourceAtFn> = Arc::new(move |from| range_reader(again.clone(), from, length, original));
         Self { digest, open_at: Some(open_at), ..Self::reader(name, length, open) }
     }
 
@@ -151,11 +161,11 @@ impl Source {
         let paths = Arc::new(paths);
         let open = move || {
             let paths = paths.clone();
-            let chain = stream::iter((0..paths.len()).map(move |at| Ok::<_, io::Error>(paths[at].clone())));
+            let chain = stream::iter((0..paths.len()).map(move |index| Ok::<_, io::Error>(paths[index].clone())));
             let opened = chain.and_then(async |path| {
                 let file =
                     tokio::task::spawn_blocking(move || local::open_file(&path)).await.map_err(io::Error::other)?;
-                Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(file?), CHUNK))
+                Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(file?), CHUNK_BYTES))
             });
             let reader: SourceReader = Box::new(StreamReader::new(Box::pin(opened.try_flatten())));
             std::future::ready(Ok(reader)).boxed()
@@ -178,7 +188,16 @@ impl Source {
         open: impl Fn() -> BoxFuture<'static, io::Result<SourceReader>> + Send + Sync + 'static,
     ) -> Self {
         let (name, open) = (name.into(), Arc::new(open));
-        Self { name, length, modified: None, digest: None, sent: Arc::default(), open, open_at: None, hashed: false }
+        Self {
+            name,
+            length,
+            modified: None,
+            digest: None,
+            sent_digest: Arc::default(),
+            open,
+            open_at: None,
+            hashed_by_caller: false,
+        }
     }
 
     /// The length in bytes.
@@ -197,11 +216,11 @@ impl Source {
     }
 
     /// The digest to compare the response with. `None` if it was not known in advance and no attempt sent all data.
-    pub(super) fn sent(&self) -> Option<Sha256> {
-        self.digest.or_else(|| *self.sent.lock())
+    pub(super) fn sent_digest(&self) -> Option<Sha256> {
+        self.digest.or_else(|| *self.sent_digest.lock())
     }
 
-    pub(super) const fn begins_anywhere(&self) -> bool {
+    pub(super) const fn is_seekable(&self) -> bool {
         self.open_at.is_some()
     }
 
@@ -210,20 +229,21 @@ impl Source {
         let (source, digest) = (self.clone(), digest.clone());
         let open = move || {
             let opened = source.read_from(from).map(|reader| {
-                let reader: SourceReader = Box::new(Digesting { reader, at: from, digest: digest.clone() });
+                let reader: SourceReader =
+                    Box::new(RunningDigestReader { reader, offset: from, digest: digest.clone() });
                 reader
             });
             std::future::ready(opened).boxed()
         };
         let length = self.length.saturating_sub(from);
-        Self { hashed: true, ..Self::reader(self.name.clone(), length, open) }
+        Self { hashed_by_caller: true, ..Self::reader(self.name.clone(), length, open) }
     }
 
     /// A byte range of the source, which the caller hashes separately.
     pub(super) fn section(&self, range: Range<u64>) -> Self {
         let (source, from) = (self.clone(), range.start);
         let open = move || std::future::ready(source.read_from(from)).boxed();
-        Self { hashed: true, ..Self::reader(self.name.clone(), range.end - from, open) }
+        Self { hashed_by_caller: true, ..Self::reader(self.name.clone(), range.end - from, open) }
     }
 
     /// # Errors
@@ -239,15 +259,15 @@ impl Source {
 
     pub(super) async fn open(&self) -> io::Result<SourceReader> {
         let reader = (self.open)().await?;
-        if self.digest.is_some() || self.hashed {
+        if self.digest.is_some() || self.hashed_by_caller {
             return Ok(reader);
         }
-        let hash = Some(Hasher::new());
-        Ok(Box::new(Hashing { reader, hash, left: self.length, sent: self.sent.clone() }))
+        let hash = Some(Sha256Hasher::new());
+        Ok(Box::new(SentDigestReader { reader, hash, remaining: self.length, sent_digest: self.sent_digest.clone() }))
     }
 }
 
-impl fmt::Debug for Source {
+impl fmt::Debug for UploadSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Source").field("length", &self.length).finish_non_exhaustive()
     }
@@ -255,57 +275,59 @@ impl fmt::Debug for Source {
 
 /// A file's metadata when it was opened, used to detect modifications.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Seen {
+struct SizeAndMtime {
     length: u64,
     /// Seconds and nanoseconds.
     modified: (i64, i64),
 }
 
-impl Seen {
+impl SizeAndMtime {
     fn of(file: &File) -> io::Result<Self> {
         let metadata: Metadata = file.metadata()?;
         Ok(Self { length: metadata.len(), modified: (metadata.mtime(), metadata.mtime_nsec()) })
     }
 
     /// Formats the modification time for a node; `None` before 1970.
-    fn told(self) -> Option<String> {
+    fn mtime_header(self) -> Option<String> {
         let (seconds, nanoseconds) = self.modified;
         (seconds >= 0).then(|| format!("{seconds}.{:03}", nanoseconds / 1_000_000))
     }
 
-    fn must_hold(self, file: &File) -> io::Result<()> {
+    fn ensure_unchanged(self, file: &File) -> io::Result<()> {
         if Self::of(file)? == self {
             return Ok(());
         }
-        let told = "it was modified during the upload: upload it when nothing writes to it, or pipe its current content \
+        let message = "it was modified during the upload: upload it when nothing writes to it, or pipe its current content \
              through standard input";
-        Err(io::Error::new(io::ErrorKind::InvalidData, told))
+        Err(io::Error::new(io::ErrorKind::InvalidData, message))
     }
 }
 
 /// Reads the bytes `from..length` of an open file. With `original`, the last chunk is withheld unless the file is
 /// unchanged, so no node ever receives all of a modified file.
-fn part_of(file: Arc<File>, from: u64, length: u64, seen: Option<Seen>) -> io::Result<SourceReader> {
-    seen.map_or(Ok(()), |seen| seen.must_hold(&file))?;
-    let chunks = stream::try_unfold(from, move |at| {
+fn range_reader(file: Arc<File>, from: u64, length: u64, original: Option<SizeAndMtime>) -> io::Result<SourceReader> {
+    original.map_or(Ok(()), |original| original.ensure_unchanged(&file))?;
+    let chunks = stream::try_unfold(from, move |offset| {
         let file = file.clone();
         async move {
-            let most = usize::try_from(length.saturating_sub(at)).unwrap_or(CHUNK).min(CHUNK);
-            if most == 0 {
+            let max_bytes = usize::try_from(length.saturating_sub(offset)).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
+            if max_bytes == 0 {
                 return Ok(None);
             }
             let reading = tokio::task::spawn_blocking(move || {
-                let mut chunk = vec![0; most];
-                let read = file.read_at(&mut chunk, at)?;
+                let mut chunk = vec![0; max_bytes];
+                let read = file.read_at(&mut chunk, offset)?;
                 chunk.truncate(read);
-                match seen {
-                    Some(seen) if read == 0 || at + read as u64 == length => seen.must_hold(&file)?,
+                match original {
+                    Some(original) if read == 0 || offset + read as u64 == length => {
+                        original.ensure_unchanged(&file)?
+                    }
                     _ => {}
                 }
                 Ok::<_, io::Error>(Bytes::from(chunk))
             });
             let chunk = reading.await.map_err(io::Error::other)??;
-            let next = at + chunk.len() as u64;
+            let next = offset + chunk.len() as u64;
             Ok::<_, io::Error>((!chunk.is_empty()).then_some((chunk, next)))
         }
     });
@@ -313,10 +335,10 @@ fn part_of(file: Arc<File>, from: u64, length: u64, seen: Option<Seen>) -> io::R
 }
 
 /// Returns the length and digest of the rest of the file. Stops reading once `MAX_PREHASH_BYTES` is exceeded.
-fn sum(mut file: &File) -> io::Result<(u64, Sha256)> {
-    let (mut hash, mut length) = (Hasher::new(), 0);
-    let mut chunk = vec![0; CHUNK];
-    while length <= HASHED_BEFORE {
+fn hash_file(mut file: &File) -> io::Result<(u64, Sha256)> {
+    let (mut hash, mut length) = (Sha256Hasher::new(), 0);
+    let mut chunk = vec![0; CHUNK_BYTES];
+    while length <= MAX_PREHASH_BYTES {
         let read = file.read(&mut chunk)?;
         if read == 0 {
             break;
@@ -328,16 +350,16 @@ fn sum(mut file: &File) -> io::Result<(u64, Sha256)> {
 }
 
 /// Opens a file, device or pipe. Blocks until a pipe has a writer.
-fn open_any(path: &Path) -> io::Result<(File, Kind)> {
-    let kind = Kind::of(fs::metadata(path)?.file_type());
-    if matches!(kind, Kind::Directory | Kind::Socket) {
-        let told = format!("it is {kind}: specify a file, a device or a pipe");
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, told));
+fn open_any(path: &Path) -> io::Result<(File, LocalFileKind)> {
+    let kind = LocalFileKind::of(fs::metadata(path)?.file_type());
+    if matches!(kind, LocalFileKind::Directory | LocalFileKind::Socket) {
+        let message = format!("it is {kind}: specify a file, a device or a pipe");
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
     }
-    let wait = matches!(kind, Kind::Pipe | Kind::Character);
+    let wait = matches!(kind, LocalFileKind::Pipe | LocalFileKind::Character);
     let flags = OFlags::NOCTTY | if wait { OFlags::empty() } else { OFlags::NONBLOCK };
     let file = File::options().read(true).custom_flags(local::flags(flags)).open(path)?;
-    if Kind::of(file.metadata()?.file_type()) != kind {
+    if LocalFileKind::of(file.metadata()?.file_type()) != kind {
         return Err(io::Error::other("it was replaced while it was being opened: try again"));
     }
     Ok((file, kind))
@@ -351,14 +373,14 @@ async fn blocking<T: Send + 'static>(
 }
 
 /// Hashes the data read through it, and publishes the digest at the end.
-struct Hashing {
+struct SentDigestReader {
     reader: SourceReader,
-    hash: Option<Hasher>,
-    left: u64,
-    sent: Arc<Mutex<Option<Sha256>>>,
+    hash: Option<Sha256Hasher>,
+    remaining: u64,
+    sent_digest: Arc<Mutex<Option<Sha256>>>,
 }
 
-impl AsyncRead for Hashing {
+impl AsyncRead for SentDigestReader {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -367,16 +389,17 @@ impl AsyncRead for Hashing {
         let this = &mut *self;
         let before = buffer.filled().len();
         ready!(Pin::new(&mut this.reader).poll_read(context, buffer))?;
-        let came = &buffer.filled()[before..];
-        let came = &came[..usize::try_from(this.left).map_or(came.len(), |left| left.min(came.len()))];
-        this.left -= came.len() as u64;
+        let new_bytes = &buffer.filled()[before..];
+        let new_bytes = &new_bytes
+            [..usize::try_from(this.remaining).map_or(new_bytes.len(), |remaining| remaining.min(new_bytes.len()))];
+        this.remaining -= new_bytes.len() as u64;
         if let Some(hash) = &mut this.hash {
-            hash.update(came);
+            hash.update(new_bytes);
         }
-        if this.left == 0
+        if this.remaining == 0
             && let Some(hash) = this.hash.take()
         {
-            *this.sent.lock() = Some(hash.finish());
+            *this.sent_digest.lock() = Some(hash.finish());
         }
         Poll::Ready(Ok(()))
     }
@@ -388,21 +411,21 @@ pub(super) struct RunningDigest {
     /// Unlike [`Sha256Hasher`], this type exposes its state.
     hash: sha2::Sha256,
     /// The number of bytes hashed.
-    at: u64,
+    offset: u64,
 }
 
 impl RunningDigest {
     /// Hashes `bytes`, which start at offset `from`, skipping any that are already hashed.
-    pub(super) fn take(&mut self, from: u64, bytes: &[u8]) {
-        let known = usize::try_from(self.at.saturating_sub(from)).unwrap_or(usize::MAX);
-        if from <= self.at && known < bytes.len() {
+    pub(super) fn update(&mut self, from: u64, bytes: &[u8]) {
+        let known = usize::try_from(self.offset.saturating_sub(from)).unwrap_or(usize::MAX);
+        if from <= self.offset && known < bytes.len() {
             self.hash.update(&bytes[known..]);
-            self.at += (bytes.len() - known) as u64;
+            self.offset += (bytes.len() - known) as u64;
         }
     }
 
-    pub(super) const fn at(&self) -> u64 {
-        self.at
+    pub(super) const fn offset(&self) -> u64 {
+        self.offset
     }
 
     pub(super) fn digest(&self) -> Sha256 {
@@ -420,32 +443,36 @@ impl RunningDigest {
 }
 
 /// Reads `source` into `digest` up to the offset `to`, or to its end.
-pub(super) async fn digest_on(source: &Source, digest: &Mutex<RunningDigest>, to: u64) -> Result<(), ClientError> {
-    let cannot = |error: io::Error| ClientError::local(format_args!("cannot read {}", source.name()), &error);
-    let mut at = digest.lock().at();
-    if at >= to {
+pub(super) async fn hash_up_to(
+    source: &UploadSource,
+    digest: &Mutex<RunningDigest>,
+    to: u64,
+) -> Result<(), ClientError> {
+    let read_error = |error: io::Error| ClientError::local(format_args!("cannot read {}", source.name()), &error);
+    let mut offset = digest.lock().offset();
+    if offset >= to {
         return Ok(());
     }
-    let mut reader = source.read_from(at).map_err(cannot)?.take(to - at);
-    let mut chunk = vec![0; CHUNK];
+    let mut reader = source.read_from(offset).map_err(read_error)?.take(to - offset);
+    let mut chunk = vec![0; CHUNK_BYTES];
     loop {
-        let read = reader.read(&mut chunk).await.map_err(cannot)?;
+        let read = reader.read(&mut chunk).await.map_err(read_error)?;
         if read == 0 {
             return Ok(());
         }
-        digest.lock().take(at, &chunk[..read]);
-        at += read as u64;
+        digest.lock().update(offset, &chunk[..read]);
+        offset += read as u64;
     }
 }
 
 /// Feeds the data read through it into a running digest.
-struct Digesting {
+struct RunningDigestReader {
     reader: SourceReader,
-    at: u64,
+    offset: u64,
     digest: Arc<Mutex<RunningDigest>>,
 }
 
-impl AsyncRead for Digesting {
+impl AsyncRead for RunningDigestReader {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -454,9 +481,9 @@ impl AsyncRead for Digesting {
         let this = &mut *self;
         let before = buffer.filled().len();
         ready!(Pin::new(&mut this.reader).poll_read(context, buffer))?;
-        let came = &buffer.filled()[before..];
-        this.digest.lock().take(this.at, came);
-        this.at += came.len() as u64;
+        let new_bytes = &buffer.filled()[before..];
+        this.digest.lock().update(this.offset, new_bytes);
+        this.offset += new_bytes.len() as u64;
         Poll::Ready(Ok(()))
     }
 }

@@ -9,20 +9,20 @@ use std::time::Duration;
 
 use tracing_subscriber::EnvFilter;
 
-use super::{ConfigError, Connections, DirectoryConfig, FileServerConfig, Log, Server};
+use super::{ConfigError, ConnectionsSection, DirectoryConfig, FileServerConfig, LogSection, ServerSection};
 
-const SMALLEST_LOG: u64 = 1 << 20;
+const MIN_SNAPSHOT_AFTER_BYTES: u64 = 1 << 20;
 /// The longest duration that makes sense for anything here; longer ones are mistakes such as "30d" for "30s".
-const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);
+const MAX_DURATION: Duration = Duration::from_secs(30 * 24 * 3600);
 /// With a smaller cache, each read would evict the blocks that the next one needs.
-const SMALLEST_CACHE: u64 = 8 << 20;
+const MIN_CACHE_BYTES: u64 = 8 << 20;
 /// `cluster.name` is shown in tables and used as a metric label.
 const MAX_NAME_BYTES: usize = 64;
 /// The length of a DNS name, because Kubernetes node names serve as zones.
 const MAX_ZONE_BYTES: usize = 253;
 /// Packed blobs are buffered in memory, so their size is limited. `MIN_CAPACITY` leaves space for a chunk with its
 /// checksums.
-const MOST_PACKED: u64 = 1 << 20;
+const MAX_PACKED_BYTES: u64 = 1 << 20;
 const MIN_CAPACITY: u64 = 1 << 20;
 /// The scrubber's own minimum rate, in bytes per second.
 const MIN_SCRUB_RATE: u64 = 1 << 20;
@@ -34,15 +34,15 @@ const MAX_DISKS: usize = 64;
 const MIN_CONNECTIONS: u64 = 16;
 
 /// Enough for a few complete JSON bodies.
-const SMALLEST_UNFINISHED: u64 = 4 << 20;
+const MIN_UNFINISHED_BYTES: u64 = 4 << 20;
 
 #[derive(Default)]
-struct Problems(Vec<String>);
+struct ConfigProblems(Vec<String>);
 
-impl Problems {
-    fn require(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
-        if !holds {
-            self.0.push(otherwise());
+impl ConfigProblems {
+    fn require(&mut self, condition: bool, message: impl FnOnce() -> String) {
+        if !condition {
+            self.0.push(message());
         }
     }
 
@@ -51,7 +51,7 @@ impl Problems {
     }
 
     /// Checks only the paths. Links and file systems are examined when a disk is opened, because that can hang.
-    fn disks(&mut self, server: &Server) {
+    fn disks(&mut self, server: &ServerSection) {
         let (has_one, count) = (!server.data_dir.as_os_str().is_empty(), server.data_dirs.len());
         self.require(!has_one || count == 0, || {
             "`server.data_dir` and `server.data_dirs` are both set: move the first into the list".into()
@@ -103,7 +103,7 @@ impl Problems {
         });
     }
 
-    fn log(&mut self, log: &Log) {
+    fn log(&mut self, log: &LogSection) {
         if let Err(error) = EnvFilter::builder().parse(&log.level) {
             let level = &log.level;
             self.0.push(format!(
@@ -112,7 +112,7 @@ impl Problems {
         }
     }
 
-    fn connections(&mut self, connections: &Connections) {
+    fn connections(&mut self, connections: &ConnectionsSection) {
         let seconds = Duration::from_secs;
         self.require(connections.max.is_none_or(|max| max >= MIN_CONNECTIONS), || {
             format!(
@@ -131,20 +131,20 @@ impl Problems {
         });
     }
 
-    fn at_least(&mut self, key: &str, value: Duration, least: Duration) {
-        self.require(value >= least && value <= LONGEST, || {
+    fn at_least(&mut self, key: &str, value: Duration, min: Duration) {
+        self.require(value >= min && value <= MAX_DURATION, || {
             format!(
                 "`{key}` is {}: use between {} and {}",
                 humantime_serde::re::humantime::format_duration(value),
-                humantime_serde::re::humantime::format_duration(least),
-                humantime_serde::re::humantime::format_duration(LONGEST),
+                humantime_serde::re::humantime::format_duration(min),
+                humantime_serde::re::humantime::format_duration(MAX_DURATION),
             )
         });
     }
 }
 
 pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
-    let mut problems = Problems::default();
+    let mut problems = ConfigProblems::default();
     let node = &config.node;
     problems.require(node.id > 0, || "`node.id` is 0: number the nodes from 1".into());
     problems.listen("node.listen", node.listen);
@@ -192,7 +192,7 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     problems.at_least("detection.lone_after", config.detection.lone_after, ms(0));
     problems.at_least("detection.out_after", config.detection.out_after, ms(0));
     let (heartbeat, dead_after) = (config.detection.heartbeat, config.detection.dead_after);
-    problems.require(dead_after > heartbeat && dead_after <= LONGEST, || {
+    problems.require(dead_after > heartbeat && dead_after <= MAX_DURATION, || {
         format!(
             "`detection.dead_after` is {}, which is not more than `detection.heartbeat`, {}: every file server would \
              be considered down between two heartbeats; use several times the heartbeat interval",
@@ -203,11 +203,11 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     problems.require(config.limits.max_file_bytes > 0, || {
         "`limits.max_file_bytes` is 0: no file could be stored; the default is \"5TiB\"".into()
     });
-    problems.require(config.storage.cache >= SMALLEST_CACHE, || {
+    problems.require(config.storage.cache >= MIN_CACHE_BYTES, || {
         format!("`storage.cache` is {} bytes: use 8MiB or more; the default is \"160MiB\"", config.storage.cache)
     });
     problems.connections(&config.connections);
-    problems.require(config.connections.unfinished >= SMALLEST_UNFINISHED, || {
+    problems.require(config.connections.unfinished >= MIN_UNFINISHED_BYTES, || {
         format!("`connections.unfinished` is {} bytes: use 4MiB or more", config.connections.unfinished)
     });
     for (key, value) in [
@@ -244,14 +244,14 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
          at least three times the heartbeat interval"
             .into()
     });
-    problems.require(max_half > min_half && raft.election_max <= LONGEST, || {
+    problems.require(max_half > min_half && raft.election_max <= MAX_DURATION, || {
         "`raft.election_max` is too close to `raft.election_min` or below it: equal election timeouts cause split \
          votes; increase `raft.election_max`"
             .into()
     });
     problems
         .require(raft.snapshot_after > 0, || "`raft.snapshot_after` is 0: use 1 or more; the default is 50000".into());
-    problems.require(raft.snapshot_after_bytes >= SMALLEST_LOG, || {
+    problems.require(raft.snapshot_after_bytes >= MIN_SNAPSHOT_AFTER_BYTES, || {
         "`raft.snapshot_after_bytes` is less than 1MiB: snapshots would be too frequent; the default is \"256MiB\""
             .into()
     });
@@ -262,7 +262,7 @@ pub(super) fn directory(config: &DirectoryConfig) -> Result<(), ConfigError> {
     problems.finish()
 }
 
-fn members(config: &DirectoryConfig, problems: &mut Problems) {
+fn members(config: &DirectoryConfig, problems: &mut ConfigProblems) {
     let (node, cluster) = (&config.node, &config.cluster);
     problems.require(!cluster.members.is_empty(), || {
         "`cluster.members` is empty: add one [[cluster.members]] block with id, url and peer for each initial member"
@@ -316,7 +316,7 @@ fn members(config: &DirectoryConfig, problems: &mut Problems) {
 }
 
 pub(super) fn file_server(config: &FileServerConfig) -> Result<(), ConfigError> {
-    let mut problems = Problems::default();
+    let mut problems = ConfigProblems::default();
     let server = &config.server;
     problems.disks(server);
     problems.listen("server.listen", server.listen);
@@ -332,7 +332,7 @@ pub(super) fn file_server(config: &FileServerConfig) -> Result<(), ConfigError> 
             format!("`server.capacity` is {capacity} bytes: use at least \"1MiB\", or omit it to use the whole disk")
         });
     }
-    problems.require(config.store.pack_below <= MOST_PACKED, || {
+    problems.require(config.store.pack_below <= MAX_PACKED_BYTES, || {
         format!(
             "`store.pack_below` is {} bytes: use at most \"1MiB\", because packed blobs are buffered in memory",
             config.store.pack_below

@@ -8,12 +8,12 @@ use serde::Deserialize;
 use super::{DirectoryConfig, FileServerConfig, values};
 
 /// The default metrics port is this far above the main port, or below it if no higher port is available.
-const BESIDE: u16 = 100;
+const METRICS_PORT_OFFSET: u16 = 100;
 
 /// The certificate that a directory node presents to clients, and its key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Tls {
+pub struct TlsSection {
     #[serde(default, deserialize_with = "values::optional_path")]
     pub(super) certificate: Option<PathBuf>,
     #[serde(default, deserialize_with = "values::optional_path")]
@@ -30,21 +30,22 @@ impl DirectoryConfig {
 /// The address and token of the metrics listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Metrics {
+pub struct MetricsSection {
     #[serde(default)]
     listen: Option<SocketAddr>,
     #[serde(default, deserialize_with = "values::optional_path")]
     token_file: Option<PathBuf>,
 }
 
-impl Metrics {
+impl MetricsSection {
     /// `taken` are the process's other listen addresses, the main one first.
     fn listen(&self, taken: &[SocketAddr]) -> SocketAddr {
         let port = taken.first().map_or(0, SocketAddr::port);
         let is_free = |port: &u16| taken.iter().all(|taken| taken.port() != *port);
-        let beside = (1..=3).filter_map(|hundreds| port.checked_add(hundreds * BESIDE)).find(is_free);
-        let beside = beside.unwrap_or_else(|| port.saturating_sub(BESIDE));
-        self.listen.unwrap_or_else(|| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), beside))
+        let default_port =
+            (1..=3).filter_map(|hundreds| port.checked_add(hundreds * METRICS_PORT_OFFSET)).find(is_free);
+        let default_port = default_port.unwrap_or_else(|| port.saturating_sub(METRICS_PORT_OFFSET));
+        self.listen.unwrap_or_else(|| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), default_port))
     }
 }
 

@@ -17,7 +17,7 @@ pub const ENV_PREFIX: &str = "RINGMASTER__";
 
 /// The type of a key's value, which determines how an environment variable or a flag is parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Takes {
+pub enum ConfigValueType {
     Integer,
     Boolean,
     Text,
@@ -40,7 +40,7 @@ pub enum Takes {
     Webhooks,
 }
 
-impl Takes {
+impl ConfigValueType {
     /// Describes the expected value for an error message.
     pub fn expected(self) -> String {
         match self {
@@ -67,7 +67,7 @@ impl Takes {
         }
     }
 
-    fn word(self) -> String {
+    fn type_name(self) -> String {
         match self {
             Self::Integer => "number".into(),
             Self::Boolean => "boolean".into(),
@@ -90,7 +90,7 @@ impl Takes {
 
 /// The default of a configuration key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DefaultValue {
+pub enum ConfigDefault {
     /// Loading fails unless the key is set.
     Required,
     /// The key has no default. The text explains the effect in the reference.
@@ -101,17 +101,17 @@ pub enum DefaultValue {
 
 /// One configuration key.
 #[derive(Clone, Copy, Debug)]
-pub struct Key {
+pub struct ConfigKey {
     /// The dotted name, such as `replication.interval`.
     pub name: &'static str,
-    pub takes: Takes,
-    pub default: DefaultValue,
+    pub takes: ConfigValueType,
+    pub default: ConfigDefault,
     pub about: &'static str,
     /// A switch for tests, left out of the reference and of suggestions.
     pub hidden: bool,
 }
 
-impl Key {
+impl ConfigKey {
     /// The environment variable that sets this key.
     pub fn variable(&self) -> String {
         format!("{ENV_PREFIX}{}", self.name.to_uppercase().replace('.', "__"))
@@ -120,20 +120,20 @@ impl Key {
 
 /// Which kind of process a configuration is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum ProcessRole {
     Directory,
     FileServer,
 }
 
-impl Role {
-    pub const fn keys(self) -> &'static [Key] {
+impl ProcessRole {
+    pub const fn keys(self) -> &'static [ConfigKey] {
         match self {
             Self::Directory => DIRECTORY,
             Self::FileServer => FILE_SERVER,
         }
     }
 
-    pub fn key(self, name: &str) -> Option<&'static Key> {
+    pub fn key(self, name: &str) -> Option<&'static ConfigKey> {
         self.keys().iter().find(|key| key.name == name)
     }
 
@@ -169,18 +169,18 @@ impl Role {
     }
 }
 
-const fn key(name: &'static str, takes: Takes, default: DefaultValue, about: &'static str) -> Key {
-    Key { name, takes, default, about, hidden: false }
+const fn key(name: &'static str, takes: ConfigValueType, default: ConfigDefault, about: &'static str) -> ConfigKey {
+    ConfigKey { name, takes, default, about, hidden: false }
 }
 
-use DefaultValue::{Absent, Required, Value};
-use Takes::{Address, Boolean, Choice, Duration, Integer, Members, Path, Size, Text, Url, Urls};
+use ConfigDefault::{Absent, Required, Value};
+use ConfigValueType::{Address, Boolean, Choice, Duration, Integer, Members, Path, Size, Text, Url, Urls};
 
-const LOG_FORMAT: Key =
+const LOG_FORMAT: ConfigKey =
     key("log.format", Choice(&["text", "json"]), Value("text"), "format of the log on standard error");
-const LOG_LEVEL: Key =
+const LOG_LEVEL: ConfigKey =
     key("log.level", Text, Value("info"), "level, or a filter such as `info,ringmaster::consensus=debug`");
-const SECRET_FILE: Key = key(
+const SECRET_FILE: ConfigKey = key(
     "cluster.secret_file",
     Path,
     Required,
@@ -188,22 +188,22 @@ const SECRET_FILE: Key = key(
      other trusted keys",
 );
 
-const CONNECTIONS_HEAD: Key = key("connections.head", Duration, Value("10s"), "timeout for request headers");
-const CONNECTIONS_IDLE: Key = key("connections.idle", Duration, Value("60s"), "idle connection timeout");
-const CONNECTIONS_SLOWEST: Key =
+const CONNECTIONS_HEAD: ConfigKey = key("connections.head", Duration, Value("10s"), "timeout for request headers");
+const CONNECTIONS_IDLE: ConfigKey = key("connections.idle", Duration, Value("60s"), "idle connection timeout");
+const CONNECTIONS_SLOWEST: ConfigKey =
     key("connections.slowest", Size, Value("1KiB"), "minimum body bytes/s, if unauthenticated");
-const CONNECTIONS_STALL: Key =
+const CONNECTIONS_STALL: ConfigKey =
     key("connections.stall", Duration, Value("30s"), "response read timeout, if unauthenticated");
 
-const TEST_PLANT: Key =
-    Key { hidden: true, ..key("test.plant", Text, Value(""), "for tests: the bug to inject into this process") };
+const TEST_INJECTED_BUG: ConfigKey =
+    ConfigKey { hidden: true, ..key("test.plant", Text, Value(""), "for tests: the bug to inject into this process") };
 
-const TEST_LIFECYCLE_DAY: Key = Key {
+const TEST_LIFECYCLE_DAY: ConfigKey = ConfigKey {
     hidden: true,
     ..key("test.lifecycle_day", Duration, Value("24h"), "for tests: the length of a day in lifecycle rules")
 };
 
-const DIRECTORY: &[Key] = &[
+const DIRECTORY: &[ConfigKey] = &[
     INSECURE,
     TRUSTED_PROXIES,
     key("node.id", Integer, Required, "node id, from 1; never reuse one"),
@@ -327,15 +327,21 @@ const DIRECTORY: &[Key] = &[
     key("raft.snapshot_after_bytes", Size, Value("256MiB"), "log bytes between snapshots, if reached first"),
     key("raft.keep_log", Size, Value("1GiB"), "log retained after a snapshot for lagging nodes, disk space permitting"),
     key("raft.keep_log_for", Duration, Value("15m"), "maximum time that log is retained"),
-    Key { hidden: true, ..key("raft.snapshot_piece", Size, Value("1MiB"), "for tests: snapshot bytes per request") },
-    Key { hidden: true, ..key("raft.sync_delay", Duration, Value("0s"), "for tests: delay added to every log sync") },
-    TEST_PLANT,
+    ConfigKey {
+        hidden: true,
+        ..key("raft.snapshot_piece", Size, Value("1MiB"), "for tests: snapshot bytes per request")
+    },
+    ConfigKey {
+        hidden: true,
+        ..key("raft.sync_delay", Duration, Value("0s"), "for tests: delay added to every log sync")
+    },
+    TEST_INJECTED_BUG,
     TEST_LIFECYCLE_DAY,
 ];
 
-const FILE_SERVER: &[Key] = &[
+const FILE_SERVER: &[ConfigKey] = &[
     key("server.data_dir", Path, Required, "folder for file data, unless `server.data_dirs` is set"),
-    key("server.data_dirs", Takes::Texts, Absent("none"), "one folder per disk, up to 64; reread on SIGHUP"),
+    key("server.data_dirs", ConfigValueType::Texts, Absent("none"), "one folder per disk, up to 64; reread on SIGHUP"),
     key("server.allow_shared_file_system", Boolean, Value("false"), "for trials: disks may share a file system"),
     key("server.listen", Address, Required, "listen address for cluster members"),
     key("server.advertise", Url, Absent("`https://` and `server.listen`"), "URL at which members reach this server"),
@@ -377,14 +383,14 @@ const FILE_SERVER: &[Key] = &[
     METRICS_TOKEN_FILE,
     LOG_FORMAT,
     LOG_LEVEL,
-    TEST_PLANT,
+    TEST_INJECTED_BUG,
     TEST_LIFECYCLE_DAY,
 ];
 
 /// The configuration reference, as Markdown tables. `docs/operate/configuration.md` holds exactly this text.
 pub fn reference() -> String {
     let mut text = String::new();
-    for role in [Role::Directory, Role::FileServer] {
+    for role in [ProcessRole::Directory, ProcessRole::FileServer] {
         let mut shared = Vec::new();
         let noun = role.noun();
         let title = format!("{}{}", noun[..1].to_uppercase(), &noun[1..]);
@@ -400,7 +406,7 @@ pub fn reference() -> String {
                 Value("") => "`\"\"`".to_owned(),
                 Value(value) => format!("`{value}`"),
             };
-            let row = format!("| `{}` | {} | {default} | {} |\n", key.name, key.takes.word(), key.about);
+            let row = format!("| `{}` | {} | {default} | {} |\n", key.name, key.takes.type_name(), key.about);
             if text.contains(&row) {
                 shared.push(format!("`{}`", key.name));
             } else {

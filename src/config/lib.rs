@@ -1,10 +1,12 @@
 //! The configuration of directory nodes and file servers.
 //!
-//! Later sources override earlier ones: defaults, the TOML file, the environment (`RINGMASTER__REPLICATION__INTERVAL=5s`),
-//! flags (`replication.interval=5s`). An unknown key is an error, because an ignored typo is noticed only in production.
+//! Later sources override earlier ones: defaults, the TOML file, the environment
+//! (`RINGMASTER__REPLICATION__INTERVAL=5s`), flags (`replication.interval=5s`). An unknown key is an error, because an
+//! ignored typo is noticed only in production.
 //!
 //! This crate reads and validates; it starts nothing. Start with `keys`, the table from which error messages and the
-//! reference are generated. Later releases may add fields to these types: build them with `load`, not with struct literals.
+//! reference are generated. Later releases may add fields to these types: build them with `load`, not with struct
+//! literals.
 
 mod checks;
 mod edge;
@@ -26,19 +28,19 @@ use std::time::Duration;
 use ipnet::IpNet;
 use serde::Deserialize;
 
-pub use edge::{Metrics, Tls};
+pub use edge::{MetricsSection, TlsSection};
 pub use home::expand_home;
-pub use keys::{DefaultValue, ENV_PREFIX, Key, Role, Takes, reference};
+pub use keys::{ConfigDefault, ConfigKey, ConfigValueType, ENV_PREFIX, ProcessRole, reference};
 pub use member_url::MemberUrl;
-pub use oidc::{GroupMapping, IssuerSignup, Oidc};
-pub use s3::{BucketRetention, Origins, S3};
+pub use oidc::{GroupMapping, OidcSection, OidcSignupMode};
+pub use s3::{BucketRetention, CorsOrigins, S3Section};
 pub use sources::{environment, environment_of};
 pub use units::{has_capital_m, parse_duration, parse_size};
 pub use values::BaseUrl;
 pub use webhooks::{Webhook, WebhookFormat};
 
 use ringmaster_domain::NodeId;
-use ringmaster_domain::placement::LevelBy;
+use ringmaster_domain::placement::BalanceMetric;
 use ringmaster_domain::plan::GracePeriods;
 use ringmaster_domain::terms::Policy;
 use ringmaster_types::injected_bug::InjectedBug;
@@ -68,32 +70,32 @@ pub struct DirectoryConfig {
     /// Proxies that are trusted to report the client's address.
     #[serde(deserialize_with = "values::networks")]
     pub trusted_proxies: Vec<IpNet>,
-    pub node: Node,
-    pub cluster: DirectoryCluster,
-    pub replication: Replication,
-    pub placement: Placement,
-    pub garbage: Garbage,
-    pub detection: Detection,
-    pub http: Http,
-    pub connections: Connections,
-    pub logins: Logins,
-    pub shedding: Shedding,
-    pub limits: Limits,
-    pub storage: Storage,
-    pub s3: S3,
-    pub oidc: Oidc,
+    pub node: NodeSection,
+    pub cluster: DirectoryClusterSection,
+    pub replication: ReplicationSection,
+    pub placement: PlacementSection,
+    pub garbage: GarbageSection,
+    pub detection: DetectionSection,
+    pub http: HttpSection,
+    pub connections: ConnectionsSection,
+    pub logins: LoginsSection,
+    pub shedding: SheddingSection,
+    pub limits: LimitsSection,
+    pub storage: StorageSection,
+    pub s3: S3Section,
+    pub oidc: OidcSection,
     #[serde(default)]
-    tls: Tls,
+    tls: TlsSection,
     #[serde(default)]
-    metrics: Metrics,
-    pub log: Log,
-    pub raft: Raft,
-    pub test: Test,
+    metrics: MetricsSection,
+    pub log: LogSection,
+    pub raft: RaftSection,
+    pub test: TestSection,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Node {
+pub struct NodeSection {
     pub id: u64,
     #[serde(deserialize_with = "values::path")]
     pub data_dir: PathBuf,
@@ -105,7 +107,7 @@ pub struct Node {
     peer_advertise: Option<MemberUrl>,
 }
 
-impl Node {
+impl NodeSection {
     pub const fn node_id(&self) -> NodeId {
         NodeId(self.id)
     }
@@ -128,18 +130,18 @@ impl Node {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct DirectoryCluster {
+pub struct DirectoryClusterSection {
     pub name: String,
     #[serde(deserialize_with = "values::path")]
     pub secret_file: PathBuf,
-    pub members: Vec<Member>,
+    pub members: Vec<InitialMember>,
     pub join: bool,
 }
 
 /// An entry of `cluster.members`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Member {
+pub struct InitialMember {
     pub id: u64,
     pub url: BaseUrl,
     pub peer: MemberUrl,
@@ -147,7 +149,7 @@ pub struct Member {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Replication {
+pub struct ReplicationSection {
     #[serde(deserialize_with = "values::duration")]
     pub interval: Duration,
     /// Used only at bootstrap; afterwards the replicated policy applies.
@@ -169,9 +171,9 @@ pub struct Replication {
 /// Settings for choosing the file servers of new files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Placement {
+pub struct PlacementSection {
     #[serde(deserialize_with = "values::level_by")]
-    pub by: LevelBy,
+    pub by: BalanceMetric,
     /// The usage at which a server is full, in percent of its capacity: 10 to 98.
     pub high_water: u64,
 }
@@ -179,7 +181,7 @@ pub struct Placement {
 /// `linger`, `grace` and `quarantine` are used only at bootstrap; afterwards the replicated policy applies.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Garbage {
+pub struct GarbageSection {
     #[serde(deserialize_with = "values::duration")]
     pub linger: Duration,
     #[serde(deserialize_with = "values::duration")]
@@ -193,7 +195,7 @@ pub struct Garbage {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Detection {
+pub struct DetectionSection {
     #[serde(deserialize_with = "values::duration")]
     pub heartbeat: Duration,
     #[serde(deserialize_with = "values::duration")]
@@ -206,7 +208,7 @@ pub struct Detection {
     pub out_after: Duration,
 }
 
-impl Detection {
+impl DetectionSection {
     pub fn patience(&self) -> GracePeriods {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         GracePeriods { lone_ms: ms(self.lone_after), out_ms: ms(self.out_after) }
@@ -215,7 +217,7 @@ impl Detection {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Http {
+pub struct HttpSection {
     pub write_routing: WriteRouting,
     /// The URL that public links name, such as that of a proxy in front of all nodes.
     #[serde(default)]
@@ -235,7 +237,7 @@ pub enum WriteRouting {
 /// Connection limits and timeouts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Connections {
+pub struct ConnectionsSection {
     /// Maximum number of connections; `None` derives it from the open file limit.
     #[serde(default)]
     pub max: Option<u64>,
@@ -262,7 +264,7 @@ pub struct Connections {
 /// A node's limits on concurrent requests, by class.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Shedding {
+pub struct SheddingSection {
     pub reads: u64,
     pub writes: u64,
     pub uploads: u64,
@@ -274,7 +276,7 @@ pub struct Shedding {
 /// Rate limits against password guessing and mass signups.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Logins {
+pub struct LoginsSection {
     /// Failed logins per account before backoff starts.
     pub account_failures: u64,
     /// Failed logins per address before backoff starts.
@@ -287,7 +289,7 @@ pub struct Logins {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Limits {
+pub struct LimitsSection {
     #[serde(deserialize_with = "values::size")]
     pub max_file_bytes: u64,
 }
@@ -295,7 +297,7 @@ pub struct Limits {
 /// A directory node's caches and disk reserve.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Storage {
+pub struct StorageSection {
     /// The size of the block cache for the Raft log and the index, in bytes.
     #[serde(deserialize_with = "values::size")]
     pub cache: u64,
@@ -309,7 +311,7 @@ pub struct Storage {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Log {
+pub struct LogSection {
     pub format: LogFormat,
     /// A filter in the syntax of `tracing_subscriber::EnvFilter`.
     pub level: String,
@@ -324,7 +326,7 @@ pub enum LogFormat {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Raft {
+pub struct RaftSection {
     #[serde(deserialize_with = "values::duration")]
     pub heartbeat: Duration,
     #[serde(deserialize_with = "values::duration")]
@@ -353,9 +355,9 @@ pub struct Raft {
 /// Switches for tests.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Test {
+pub struct TestSection {
     /// The bug to inject into this process.
-    #[serde(deserialize_with = "values::plant")]
+    #[serde(deserialize_with = "values::injected_bug_name")]
     pub plant: Option<InjectedBug>,
     /// The length of a day in lifecycle rules.
     #[serde(deserialize_with = "values::duration")]
@@ -384,20 +386,20 @@ impl DirectoryConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FileServerConfig {
-    pub server: Server,
-    pub store: Store,
-    pub cluster: FileServerCluster,
-    pub scrub: Scrub,
-    pub connections: Connections,
+    pub server: ServerSection,
+    pub store: StoreSection,
+    pub cluster: FileServerClusterSection,
+    pub scrub: ScrubSection,
+    pub connections: ConnectionsSection,
     #[serde(default)]
-    metrics: Metrics,
-    pub log: Log,
-    pub test: Test,
+    metrics: MetricsSection,
+    pub log: LogSection,
+    pub test: TestSection,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Server {
+pub struct ServerSection {
     /// Empty if `data_dirs` is set.
     #[serde(default, deserialize_with = "values::path")]
     pub data_dir: PathBuf,
@@ -417,7 +419,7 @@ pub struct Server {
     pub capacity: Option<u64>,
 }
 
-impl Server {
+impl ServerSection {
     /// `data_dirs`, or else `data_dir`.
     pub fn folders(&self) -> &[PathBuf] {
         if self.data_dirs.is_empty() { std::slice::from_ref(&self.data_dir) } else { &self.data_dirs }
@@ -431,7 +433,7 @@ impl Server {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct FileServerCluster {
+pub struct FileServerClusterSection {
     /// The directory nodes that the server registers with and sends heartbeats to.
     pub directory: Vec<MemberUrl>,
     /// The file with the join token that admits a new server.
@@ -442,7 +444,7 @@ pub struct FileServerCluster {
 /// Settings of a file server's blob store.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Store {
+pub struct StoreSection {
     /// Blobs up to this many bytes are packed; zero disables packing.
     #[serde(deserialize_with = "values::size")]
     pub pack_below: u64,
@@ -451,7 +453,7 @@ pub struct Store {
 /// Settings of the background verification of stored data.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Scrub {
+pub struct ScrubSection {
     /// The duration of one full pass; zero disables automatic scrubs.
     #[serde(deserialize_with = "values::duration")]
     pub interval: Duration,

@@ -1,10 +1,11 @@
 //! Loads and validates each role's configuration.
 //!
-//! The generic functions only collect their arguments, so the large deserializers are compiled here and not in each caller.
+//! The generic functions only collect their arguments, so the large deserializers are compiled here and not in each
+//! caller.
 
 use std::path::Path;
 
-use super::{BaseUrl, ConfigError, DirectoryConfig, FileServerConfig, Role, checks, sources};
+use super::{BaseUrl, ConfigError, DirectoryConfig, FileServerConfig, ProcessRole, checks, sources};
 
 impl DirectoryConfig {
     /// Reads and checks the configuration of a directory node. Only the variables in `env` that start with
@@ -21,7 +22,7 @@ impl DirectoryConfig {
     }
 
     fn load_sources(path: &Path, env: Vec<(String, String)>, flags: &[String]) -> Result<Self, ConfigError> {
-        let mut config: Self = sources::load(Role::Directory, path, env, flags)?;
+        let mut config: Self = sources::load(ProcessRole::Directory, path, env, flags)?;
         let own = BaseUrl::of(config.node.listen, config.tls().is_some());
         config.node.advertise.get_or_insert(own);
         checks::directory(&config)?;
@@ -43,7 +44,7 @@ impl FileServerConfig {
     }
 
     fn load_sources(path: &Path, env: Vec<(String, String)>, flags: &[String]) -> Result<Self, ConfigError> {
-        let config: Self = sources::load(Role::FileServer, path, env, flags)?;
+        let config: Self = sources::load(ProcessRole::FileServer, path, env, flags)?;
         checks::file_server(&config)?;
         Ok(config)
     }

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_spellings_of_one_place_are_equal() {
+    fn normalizes_equivalent_urls() {
         let parse = |text: &str| text.parse::<MemberUrl>().map(|url| url.0);
         assert_eq!(parse("http://127.0.0.1:4041/"), Ok("https://127.0.0.1:4041".into()));
         assert_eq!(parse("https://Node-1:5"), Ok("https://node-1:5".into()));

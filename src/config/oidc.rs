@@ -13,7 +13,7 @@ const MAX_NAME_BYTES: usize = 64;
 /// An identity provider, and the mapping of its claims to accounts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Oidc {
+pub struct OidcSection {
     /// The issuer URL, exactly as the provider spells it; `None` disables OIDC.
     #[serde(default)]
     pub issuer: Option<String>,
@@ -29,7 +29,7 @@ pub struct Oidc {
     pub admin_value: String,
     /// The claim that lists the user's groups; empty for none.
     pub groups_claim: String,
-    pub signup: IssuerSignup,
+    pub signup: OidcSignupMode,
     #[serde(default)]
     pub group_map: Vec<GroupMapping>,
     /// The exact scopes to request; `None` derives them from the configured claims.
@@ -85,7 +85,7 @@ impl TryFrom<String> for GroupMapping {
     }
 }
 
-impl Oidc {
+impl OidcSection {
     /// Describes each invalid setting among the scopes, the group map and the proxy.
     pub(super) fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
@@ -123,7 +123,7 @@ impl Oidc {
 /// Whether a user's first OIDC login creates an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum IssuerSignup {
+pub enum OidcSignupMode {
     /// Only if the cluster policy allows open signups.
     Policy,
     /// Always, because the identity provider controls access.
@@ -133,12 +133,12 @@ pub enum IssuerSignup {
 impl DirectoryConfig {
     /// The base of the OIDC redirect URL, without a trailing slash.
     pub fn public_url(&self) -> String {
-        as_browsers_write(&self.oidc.public_url.clone().unwrap_or_else(|| self.node.advertise()))
+        without_default_port(&self.oidc.public_url.clone().unwrap_or_else(|| self.node.advertise()))
     }
 }
 
 /// Omits the scheme's default port, because the provider requires an exact match with the registered redirect URL.
-fn as_browsers_write(url: &BaseUrl) -> String {
+fn without_default_port(url: &BaseUrl) -> String {
     let parsed = url::Url::parse(url.as_str());
     parsed.map_or_else(|_| url.to_string(), |url| url.as_str().trim_end_matches('/').to_owned())
 }
@@ -147,7 +147,7 @@ fn as_browsers_write(url: &BaseUrl) -> String {
 mod tests {
     use super::*;
 
-    fn parse(settings: &str) -> Result<Oidc, String> {
+    fn parse(settings: &str) -> Result<OidcSection, String> {
         use figment::providers::{Format as _, Toml};
         let required = "client_id = 'c'\nusername_claim = 'u'\nadmin_claim = ''\nadmin_value = ''\ngroups_claim = ''\n\
                         signup = 'open'";
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_public_url_is_as_one_tells_it_to_the_issuer() {
+    fn public_url_omits_default_port() {
         for (given, written) in [
             ("https://files.example.org", "https://files.example.org"),
             ("https://files.example.org:443/", "https://files.example.org"),
@@ -187,7 +187,7 @@ mod tests {
             ("http://127.0.0.1:3041", "http://127.0.0.1:3041"),
         ] {
             let url: BaseUrl = given.parse().expect("a url");
-            assert_eq!(as_browsers_write(&url), written);
+            assert_eq!(without_default_port(&url), written);
         }
     }
 }

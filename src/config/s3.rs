@@ -11,13 +11,13 @@ use super::{BaseUrl, DirectoryConfig};
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct S3 {
+pub struct S3Section {
     #[serde(default)]
     pub listen: Option<SocketAddr>,
     /// The base domain for virtual-hosted-style buckets; empty for none.
     pub domain: String,
     #[serde(deserialize_with = "origins")]
-    pub cors_origins: Origins,
+    pub cors_origins: CorsOrigins,
     pub retention: BucketRetention,
     /// The longest object lock that can be requested; `None` for no limit.
     #[serde(default)]
@@ -57,12 +57,12 @@ pub enum BucketRetention {
 
 /// The origins that may make cross-origin requests from a browser.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origins {
+pub enum CorsOrigins {
     All,
     Listed(Vec<BaseUrl>),
 }
 
-impl Origins {
+impl CorsOrigins {
     /// Whether the value of an `Origin` header is allowed.
     pub fn has(&self, origin: &str) -> bool {
         match self {
@@ -72,12 +72,12 @@ impl Origins {
     }
 }
 
-fn origins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Origins, D::Error> {
+fn origins<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CorsOrigins, D::Error> {
     let texts = Vec::<String>::deserialize(deserializer)?;
     if texts.iter().any(|text| text.trim() == "*") {
-        return Ok(Origins::All);
+        return Ok(CorsOrigins::All);
     }
-    texts.iter().map(|text| text.parse().map_err(D::Error::custom)).collect::<Result<_, _>>().map(Origins::Listed)
+    texts.iter().map(|text| text.parse().map_err(D::Error::custom)).collect::<Result<_, _>>().map(CorsOrigins::Listed)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use figment::{Figment, Metadata, Profile, Provider};
 use serde::de::DeserializeOwned;
 
 use super::ConfigError;
-use super::keys::{self, ENV_PREFIX, Key, Role, Takes};
+use super::keys::{self, ConfigKey, ConfigValueType, ENV_PREFIX, ProcessRole};
 use ringmaster_platform::shell::quote_path;
 
 /// The environment variables that set configuration keys. Invalid UTF-8 is converted lossily, so that such a variable
@@ -23,12 +23,12 @@ pub fn environment() -> Vec<(String, String)> {
 }
 
 /// Like `environment`, for a process that runs both roles: omits the keys that only the other role has.
-pub fn environment_of(role: Role) -> Vec<(String, String)> {
-    let is_others = |name: &str| {
+pub fn environment_of(role: ProcessRole) -> Vec<(String, String)> {
+    let is_for_other_role = |name: &str| {
         let key = key_of(name.trim_start_matches(ENV_PREFIX));
         role.key(&key).is_none() && role.other().key(&key).is_some()
     };
-    environment().into_iter().filter(|(name, _)| !is_others(name)).collect()
+    environment().into_iter().filter(|(name, _)| !is_for_other_role(name)).collect()
 }
 
 /// `REPLICATION__INTERVAL` is `replication.interval`.
@@ -37,13 +37,13 @@ fn key_of(variable: &str) -> String {
 }
 
 /// Provides one key from one source.
-struct Single {
-    origin: Origin,
+struct SingleKeyProvider {
+    origin: ConfigSource,
     key: String,
     value: Value,
 }
 
-impl Provider for Single {
+impl Provider for SingleKeyProvider {
     fn metadata(&self) -> Metadata {
         Metadata::named(self.origin.to_string())
     }
@@ -56,13 +56,13 @@ impl Provider for Single {
 }
 
 /// Names a source in messages.
-enum Origin {
+enum ConfigSource {
     Default,
     Variable(String),
     Flag(String),
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for ConfigSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("the defaults"),
@@ -74,7 +74,7 @@ impl fmt::Display for Origin {
 
 /// Merges the sources and reads them as `T`.
 pub(super) fn load<T: DeserializeOwned>(
-    role: Role,
+    role: ProcessRole,
     path: &Path,
     env: impl IntoIterator<Item = (String, String)>,
     flags: &[String],
@@ -82,10 +82,11 @@ pub(super) fn load<T: DeserializeOwned>(
     let mut problems = Vec::new();
     let mut figment = Figment::new();
     for key in role.keys() {
-        if let keys::DefaultValue::Value(text) = key.default {
+        if let keys::ConfigDefault::Value(text) = key.default {
             let value =
-                read_text(key, text).map_err(|why| ConfigError::one(format!("default of {}: {why}", key.name)))?;
-            figment = figment.merge(Single { origin: Origin::Default, key: key.name.to_owned(), value });
+                parse_value(key, text).map_err(|why| ConfigError::one(format!("default of {}: {why}", key.name)))?;
+            figment =
+                figment.merge(SingleKeyProvider { origin: ConfigSource::Default, key: key.name.to_owned(), value });
         }
     }
 
@@ -106,20 +107,20 @@ pub(super) fn load<T: DeserializeOwned>(
     for (name, text) in env {
         let Some(rest) = name.strip_prefix(ENV_PREFIX) else { continue };
         let key = key_of(rest);
-        figment = add(figment, role, Origin::Variable(name.clone()), &key, &text, &mut problems);
+        figment = add(figment, role, ConfigSource::Variable(name.clone()), &key, &text, &mut problems);
     }
     for flag in flags {
         let Some((key, text)) = flag.split_once('=') else {
             problems.push(format!("the flag `{flag}` is not of the form key=value, as in replication.interval=5s"));
             continue;
         };
-        figment = add(figment, role, Origin::Flag(flag.clone()), key.trim(), text, &mut problems);
+        figment = add(figment, role, ConfigSource::Flag(flag.clone()), key.trim(), text, &mut problems);
     }
     if !problems.is_empty() {
         return Err(ConfigError(problems));
     }
 
-    for key in role.keys().iter().filter(|key| key.default == keys::DefaultValue::Required) {
+    for key in role.keys().iter().filter(|key| key.default == keys::ConfigDefault::Required) {
         let is_replaced = key.name == "server.data_dir" && figment.contains("server.data_dirs");
         if !figment.contains(key.name) && !is_replaced {
             let (section, name) = key.name.split_once('.').unwrap_or(("", key.name));
@@ -137,13 +138,20 @@ pub(super) fn load<T: DeserializeOwned>(
     figment.extract().map_err(|error| ConfigError(error.into_iter().map(|error| describe(role, &error)).collect()))
 }
 
-fn add(figment: Figment, role: Role, origin: Origin, key: &str, text: &str, problems: &mut Vec<String>) -> Figment {
+fn add(
+    figment: Figment,
+    role: ProcessRole,
+    origin: ConfigSource,
+    key: &str,
+    text: &str,
+    problems: &mut Vec<String>,
+) -> Figment {
     let Some(known) = role.key(key) else {
-        problems.push(unknown(role, key, &origin.to_string()));
+        problems.push(unknown_key_message(role, key, &origin.to_string()));
         return figment;
     };
-    match read_text(known, text) {
-        Ok(value) => figment.merge(Single { origin, key: key.to_owned(), value }),
+    match parse_value(known, text) {
+        Ok(value) => figment.merge(SingleKeyProvider { origin, key: key.to_owned(), value }),
         Err(why) => {
             problems.push(format!("{origin} {why}"));
             figment
@@ -152,22 +160,26 @@ fn add(figment: Figment, role: Role, origin: Origin, key: &str, text: &str, prob
 }
 
 /// Parses the text of a variable or flag according to its key's type.
-fn read_text(key: &Key, text: &str) -> Result<Value, String> {
-    let wrong = || format!("sets `{}` to \"{text}\", which is not {}", key.name, key.takes.expected());
+fn parse_value(key: &ConfigKey, text: &str) -> Result<Value, String> {
+    let invalid = || format!("sets `{}` to \"{text}\", which is not {}", key.name, key.takes.expected());
     match key.takes {
-        Takes::Integer => text.trim().parse::<u64>().map(Value::from).map_err(|_| wrong()),
-        Takes::Boolean => text.trim().parse::<bool>().map(Value::from).map_err(|_| wrong()),
-        Takes::Urls | Takes::Networks | Takes::Origins | Takes::Texts => {
+        ConfigValueType::Integer => text.trim().parse::<u64>().map(Value::from).map_err(|_| invalid()),
+        ConfigValueType::Boolean => text.trim().parse::<bool>().map(Value::from).map_err(|_| invalid()),
+        ConfigValueType::Urls | ConfigValueType::Networks | ConfigValueType::Origins | ConfigValueType::Texts => {
             let urls: Vec<&str> = text.split(',').map(str::trim).filter(|url| !url.is_empty()).collect();
             Ok(Value::from(urls))
         }
-        Takes::Members | Takes::Webhooks => match text.parse::<Value>() {
+        ConfigValueType::Members | ConfigValueType::Webhooks => match text.parse::<Value>() {
             Ok(list @ Value::Array(..)) => Ok(list),
-            _ => Err(wrong()),
+            _ => Err(invalid()),
         },
-        Takes::Text | Takes::Path | Takes::Address | Takes::Url | Takes::Duration | Takes::Size | Takes::Choice(_) => {
-            Ok(Value::from(text))
-        }
+        ConfigValueType::Text
+        | ConfigValueType::Path
+        | ConfigValueType::Address
+        | ConfigValueType::Url
+        | ConfigValueType::Duration
+        | ConfigValueType::Size
+        | ConfigValueType::Choice(_) => Ok(Value::from(text)),
     }
 }
 
@@ -183,7 +195,7 @@ fn read_file(path: &Path) -> Result<Dict, ConfigError> {
     Toml::from_str(&text).map_err(|error| ConfigError::one(format!("{shown} is not valid TOML: {error}")))
 }
 
-fn unknown_keys(role: Role, dict: &Dict, prefix: &str, source: &str, problems: &mut Vec<String>) {
+fn unknown_keys(role: ProcessRole, dict: &Dict, prefix: &str, source: &str, problems: &mut Vec<String>) {
     for (name, value) in dict {
         let full = if prefix.is_empty() { name.clone() } else { format!("{prefix}.{name}") };
         let is_section = role.keys().iter().any(|key| key.name.starts_with(&format!("{full}.")));
@@ -193,13 +205,13 @@ fn unknown_keys(role: Role, dict: &Dict, prefix: &str, source: &str, problems: &
                 unknown_keys(role, inner, &full, source, problems);
             }
             _ if is_section => problems.push(format!("`{full}` in {source} is a section: write [{full}]")),
-            _ => problems.push(unknown(role, &full, source)),
+            _ => problems.push(unknown_key_message(role, &full, source)),
         }
     }
 }
 
-fn unknown(role: Role, key: &str, source: &str) -> String {
-    if role == Role::FileServer && key == "cluster.secret_file" {
+fn unknown_key_message(role: ProcessRole, key: &str, source: &str) -> String {
+    if role == ProcessRole::FileServer && key == "cluster.secret_file" {
         return format!(
             "`{key}`, set by {source}, is from release 279eb89: a file server no longer has the cluster secret. Run \
              `ringmaster upgrade FILE --members URL,…` with this configuration file and the directory nodes' peer URLs. Or \
@@ -245,7 +257,7 @@ pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
 }
 
 /// Formats an error as one line with the key, its source, the cause and the expected type.
-fn describe(role: Role, error: &figment::Error) -> String {
+fn describe(role: ProcessRole, error: &figment::Error) -> String {
     use figment::error::Kind;
     let source = match &error.metadata {
         Some(metadata) => match metadata.source.as_ref().and_then(figment::Source::file_path) {

@@ -9,41 +9,42 @@ const MAX_DECIMALS: usize = 18;
 
 /// Parses a size in bytes: a number, with an optional fraction, and an optional unit in any case.
 ///
-/// `kB`, `MB`, … `EB` are powers of 1,000. `KiB`, `Ki` and `K`, and so on, are powers of 1,024. The result is rounded down.
+/// `kB`, `MB`, … `EB` are powers of 1,000. `KiB`, `Ki` and `K`, and so on, are powers of 1,024. The result is rounded
+/// down.
 ///
 /// # Errors
 /// A sentence with the cause, also for a number whose separator is ambiguous (`1,5GB`, `1.500GB`).
 pub fn parse_size(text: &str) -> Result<u64, String> {
-    let wrong =
+    let invalid =
         |why: &str| format!("\"{text}\" {why}; write a size as \"1.5GB\", \"10GiB\", \"10G\" or a number of bytes");
-    let too_large = || wrong("is too large");
+    let too_large = || invalid("is too large");
     let trimmed = text.trim();
     let end = trimmed.find(|char: char| !char.is_ascii_digit() && char != '.').unwrap_or(trimmed.len());
     let (number, unit) = trimmed.split_at(end);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if !number.ends_with(|char: char| char.is_ascii_digit()) || fraction.contains('.') {
-        return Err(wrong("does not start with a number"));
+        return Err(invalid("does not start with a number"));
     }
     if unit.starts_with(',') {
-        return Err(wrong("is ambiguous: a comma separates either decimals or thousands"));
+        return Err(invalid("is ambiguous: a comma separates either decimals or thousands"));
     }
     if fraction.len() == 3 && (1..=3).contains(&whole.len()) && !whole.starts_with('0') {
-        return Err(wrong(&format!(
+        return Err(invalid(&format!(
             "is ambiguous: the point may separate decimals ({number}0) or thousands ({whole}{fraction})"
         )));
     }
-    let unit = size_unit(unit.trim()).ok_or_else(|| wrong("has an unknown unit"))?;
+    let unit = size_unit(unit.trim()).ok_or_else(|| invalid("has an unknown unit"))?;
     if !fraction.is_empty() && unit == 1 {
-        return Err(wrong("has a fraction, but no unit larger than a byte"));
+        return Err(invalid("has a fraction, but no unit larger than a byte"));
     }
     if fraction.len() > MAX_DECIMALS {
-        return Err(wrong("has too many decimals"));
+        return Err(invalid("has too many decimals"));
     }
     let digits: u128 = format!("{whole}{fraction}").parse().map_err(|_| too_large())?;
     let bytes = digits.checked_mul(unit).ok_or_else(too_large)? / 10_u128.pow(fraction.len() as u32);
     // Zero often means "no limit".
     if bytes == 0 && digits > 0 {
-        return Err(wrong("is less than one byte"));
+        return Err(invalid("is less than one byte"));
     }
     u64::try_from(bytes).map_err(|_| too_large())
 }
@@ -69,21 +70,22 @@ fn size_unit(unit: &str) -> Option<u128> {
 /// # Errors
 /// A sentence with the cause, also for an `M` among other capitals (`1H30M`), where it may mean either.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = |why: &str| format!("\"{text}\" {why}; write a duration as \"500ms\", \"15m\", \"1.5h\" or \"7days\"");
+    let invalid =
+        |why: &str| format!("\"{text}\" {why}; write a duration as \"500ms\", \"15m\", \"1.5h\" or \"7days\"");
     let trimmed = text.trim();
     let parsed = match humantime::parse_duration(trimmed) {
         Err(DurationError::UnknownUnit { unit, .. }) if unit.contains(char::is_uppercase) => {
             if has_capital_m(trimmed) {
-                return Err(wrong("is ambiguous: M may mean minutes (min) or months (months)"));
+                return Err(invalid("is ambiguous: M may mean minutes (min) or months (months)"));
             }
             humantime::parse_duration(&trimmed.to_ascii_lowercase())
         }
         parsed => parsed,
     };
     parsed.map_err(|error| match error {
-        DurationError::UnknownUnit { unit, .. } if unit.is_empty() => wrong("has a number without a unit"),
-        _ if trimmed.contains(',') => wrong("is ambiguous: a comma separates either decimals or thousands"),
-        error => wrong(&format!("is not a duration ({error})")),
+        DurationError::UnknownUnit { unit, .. } if unit.is_empty() => invalid("has a number without a unit"),
+        _ if trimmed.contains(',') => invalid("is ambiguous: a comma separates either decimals or thousands"),
+        error => invalid(&format!("is not a duration ({error})")),
     })
 }
 

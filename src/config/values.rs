@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::home::expand_home;
 use super::units::{parse_duration, parse_size};
-use ringmaster_domain::placement::LevelBy;
+use ringmaster_domain::placement::BalanceMetric;
 use ringmaster_types::injected_bug::{self, InjectedBug};
 
 /// An advertised `http://host:port` or `https://host:port`, without a path. It is normalized, so equivalent spellings
@@ -62,8 +62,8 @@ impl FromStr for BaseUrl {
     }
 }
 
-/// Splits an HTTP or HTTPS URL without a path into its scheme and `host:port`. An error completes a sentence whose subject
-/// is the URL; `schemes` is how it names the expected schemes.
+/// Splits an HTTP or HTTPS URL without a path into its scheme and `host:port`. An error completes a sentence whose
+/// subject is the URL; `schemes` is how it names the expected schemes.
 pub(super) fn parse_url(text: &str, schemes: &str) -> Result<(String, String), String> {
     let url = url::Url::parse(text.trim()).map_err(|error| format!("is not a URL ({error})"))?;
     if !matches!(url.scheme(), "http" | "https") {
@@ -123,7 +123,7 @@ pub(super) fn optional_size<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
 }
 
 /// Parses the name of an injected bug. An empty string means none.
-pub(super) fn plant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<InjectedBug>, D::Error> {
+pub(super) fn injected_bug_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<InjectedBug>, D::Error> {
     let name = String::deserialize(deserializer)?;
     if name.is_empty() {
         return Ok(None);
@@ -135,10 +135,10 @@ pub(super) fn plant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option
 }
 
 /// Parses the measure by which file servers are balanced.
-pub(super) fn level_by<'de, D: Deserializer<'de>>(deserializer: D) -> Result<LevelBy, D::Error> {
+pub(super) fn level_by<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BalanceMetric, D::Error> {
     match String::deserialize(deserializer)?.as_str() {
-        "files" => Ok(LevelBy::Files),
-        "room" => Ok(LevelBy::Room),
+        "files" => Ok(BalanceMetric::Files),
+        "room" => Ok(BalanceMetric::Room),
         other => Err(D::Error::custom(format!("\"{other}\" is neither \"files\" nor \"room\""))),
     }
 }
@@ -171,15 +171,15 @@ pub(super) fn path<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PathBuf
 
 /// A list of paths, each as [`path`].
 pub(super) fn paths<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<PathBuf>, D::Error> {
-    struct Entry(PathBuf);
+    struct ConfigPath(PathBuf);
 
-    impl<'de> Deserialize<'de> for Entry {
+    impl<'de> Deserialize<'de> for ConfigPath {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             path(deserializer).map(Self)
         }
     }
 
-    Ok(Vec::<Entry>::deserialize(deserializer)?.into_iter().map(|entry| entry.0).collect())
+    Ok(Vec::<ConfigPath>::deserialize(deserializer)?.into_iter().map(|entry| entry.0).collect())
 }
 
 pub(super) fn optional_path<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<PathBuf>, D::Error> {
@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls() {
+    fn parses_base_urls() {
         let parse = |text: &str| text.parse::<BaseUrl>().map(|url| url.to_string());
         assert_eq!(parse("http://127.0.0.1:3041/"), Ok("http://127.0.0.1:3041".into()));
         assert_eq!(parse("http://Node-1"), Ok("http://node-1:80".into()));

@@ -23,7 +23,7 @@ use ringmaster_domain::NodeId;
 
 /// A vote and log index that a member has acknowledged or stored. Positions are compared in the order of the fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Acknowledged {
+pub(crate) struct AckPosition {
     pub term: u64,
     /// The leader or candidate of that term.
     pub leader: u64,
@@ -31,13 +31,13 @@ pub(crate) struct Acknowledged {
     pub index: Option<u64>,
 }
 
-impl Acknowledged {
+impl AckPosition {
     pub(crate) const fn new(vote: &Vote, index: Option<u64>) -> Self {
         Self { term: vote.leader_id.term, leader: vote.leader_id.node_id, index }
     }
 }
 
-impl fmt::Display for Acknowledged {
+impl fmt::Display for AckPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.index {
             Some(index) => write!(f, "entry {index} (leader {}, term {})", self.leader, self.term),
@@ -48,36 +48,36 @@ impl fmt::Display for Acknowledged {
 
 /// The highest position that each other member has acknowledged to this node.
 #[derive(Debug, Default)]
-pub(crate) struct Recollections(Mutex<Points>);
+pub(crate) struct PeerAcks(Mutex<PeerAcksState>);
 
 #[derive(Debug, Default)]
-struct Points {
-    of: BTreeMap<NodeId, Acknowledged>,
+struct PeerAcksState {
+    positions: BTreeMap<NodeId, AckPosition>,
     /// A position has changed since the last save.
     changed: bool,
 }
 
-impl Recollections {
-    pub(crate) fn new(of: BTreeMap<NodeId, Acknowledged>) -> Self {
-        Self(Mutex::new(Points { of, changed: false }))
+impl PeerAcks {
+    pub(crate) fn new(positions: BTreeMap<NodeId, AckPosition>) -> Self {
+        Self(Mutex::new(PeerAcksState { positions, changed: false }))
     }
 
-    pub(crate) fn note(&self, member: NodeId, point: Acknowledged) {
-        let mut points = self.0.lock();
-        if points.of.get(&member).is_none_or(|known| *known < point) {
-            points.of.insert(member, point);
-            points.changed = true;
+    pub(crate) fn record(&self, member: NodeId, position: AckPosition) {
+        let mut state = self.0.lock();
+        if state.positions.get(&member).is_none_or(|known| *known < position) {
+            state.positions.insert(member, position);
+            state.changed = true;
         }
     }
 
-    pub(crate) fn of(&self, member: NodeId) -> Option<Acknowledged> {
-        self.0.lock().of.get(&member).copied()
+    pub(crate) fn get(&self, member: NodeId) -> Option<AckPosition> {
+        self.0.lock().positions.get(&member).copied()
     }
 
     /// Returns all positions if any has changed since the last call.
-    pub(crate) fn unwritten(&self) -> Option<BTreeMap<NodeId, Acknowledged>> {
-        let mut points = self.0.lock();
-        std::mem::take(&mut points.changed).then(|| points.of.clone())
+    pub(crate) fn take_unsaved(&self) -> Option<BTreeMap<NodeId, AckPosition>> {
+        let mut state = self.0.lock();
+        std::mem::take(&mut state.changed).then(|| state.positions.clone())
     }
 }
 
@@ -86,20 +86,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_point_is_of_a_leader_first_and_of_its_log_second() {
-        let point = |term, leader, index| Acknowledged { term, leader, index };
-        let recollections = Recollections::default();
+    fn orders_positions_by_vote_then_index() {
+        let position = |term, leader, index| AckPosition { term, leader, index };
+        let acks = PeerAcks::default();
         let node = NodeId(2);
-        recollections.note(node, point(3, 1, Some(9)));
-        recollections.note(node, point(3, 1, Some(7)));
-        assert_eq!(recollections.of(node), Some(point(3, 1, Some(9))));
+        acks.record(node, position(3, 1, Some(9)));
+        acks.record(node, position(3, 1, Some(7)));
+        assert_eq!(acks.get(node), Some(position(3, 1, Some(9))));
         // A later leader may have truncated the entries of its predecessor.
-        recollections.note(node, point(4, 3, None));
-        assert_eq!(recollections.of(node), Some(point(4, 3, None)));
-        assert!(point(4, 3, None) < point(4, 3, Some(0)) && point(3, 1, Some(9)) < point(4, 3, None));
-        assert_eq!(recollections.unwritten().map(|of| of.len()), Some(1));
-        assert_eq!(recollections.unwritten(), None);
-        recollections.note(node, point(4, 3, None));
-        assert_eq!(recollections.unwritten(), None, "nothing is new");
+        acks.record(node, position(4, 3, None));
+        assert_eq!(acks.get(node), Some(position(4, 3, None)));
+        assert!(position(4, 3, None) < position(4, 3, Some(0)) && position(3, 1, Some(9)) < position(4, 3, None));
+        assert_eq!(acks.take_unsaved().map(|positions| positions.len()), Some(1));
+        assert_eq!(acks.take_unsaved(), None);
+        acks.record(node, position(4, 3, None));
+        assert_eq!(acks.take_unsaved(), None, "nothing is new");
     }
 }

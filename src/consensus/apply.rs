@@ -20,75 +20,75 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::oneshot;
 
 use super::damage;
-use super::deferral::Deferral;
-use super::hooks::RarePath;
+use super::deferral::SnapshotDeferral;
+use super::hooks::ConsensusRarePath;
 use super::log::LogStore;
-use super::machine::Machine;
+use super::machine::ReplicatedMachine;
 use super::records::AppliedRecord;
-use super::snapshot::{Snapshot, SnapshotFiles, Snapshots};
-use super::state::running_hash::{self, Hashing};
-use super::state::{Applied, AppliedEntry, Pace, StateDb, StateStore, report_change};
-use super::stopper::Stopper;
-use super::tasks::Tasks;
-use super::types::{Blob, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
-use ringmaster_domain::{Fault, Overlay, Schema};
+use super::snapshot::{RaftSnapshot, SnapshotFiles, SnapshotStore};
+use super::state::running_hash::{self, HashingStore};
+use super::state::{AppliedEntry, AppliedPosition, IoMode, StateDb, StateStore, report_change};
+use super::stopper::NodeStopper;
+use super::tasks::TaskSpawner;
+use super::types::{LogId, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig, WireBytes};
+use ringmaster_domain::{Fault, Schema, StoreOverlay};
 
 /// How often a blocked entry looks for the rebuilt state.
 const REBUILD_POLL: Duration = Duration::from_millis(50);
 
 /// The state machine as openraft drives it: one task owns it.
-pub(crate) struct StateMachine {
+pub(crate) struct StateMachineAdapter {
     pub node_id: u64,
     pub log: LogStore,
     /// The end of the log when Raft started. An earlier process may have acknowledged the entries up to there.
     pub last_at_start: Option<u64>,
     pub store: Arc<StateStore>,
-    pub machine: Arc<dyn Machine>,
-    pub snapshots: Arc<Snapshots>,
+    pub machine: Arc<dyn ReplicatedMachine>,
+    pub snapshots: Arc<SnapshotStore>,
     pub max_batch_entries: usize,
     pub max_batch_bytes: usize,
     /// A single entry of up to this size is applied on Raft's own thread, unless it needs the disk.
-    pub apply_here_bytes: usize,
-    pub backoff: Backoff,
-    pub deferral: Deferral,
+    pub inline_apply_bytes: usize,
+    pub backoff: InlineApplyBackoff,
+    pub deferral: SnapshotDeferral,
     /// Proposals applied by this process.
     pub commits: Arc<AtomicU64>,
-    pub stopper: Stopper,
-    pub tasks: Tasks,
+    pub stopper: NodeStopper,
+    pub tasks: TaskSpawner,
 }
 
 /// Exponential backoff for applying entries on Raft's thread. An attempt that turns out to need the disk is wasted
 /// work.
 #[derive(Default)]
-pub(crate) struct Backoff {
+pub(crate) struct InlineApplyBackoff {
     /// How many attempts to skip after the next failure.
-    next: u8,
-    left: u8,
+    next_skips: u8,
+    skips_left: u8,
 }
 
-impl Backoff {
+impl InlineApplyBackoff {
     /// An estimate that keeps the wasted work below 2 %.
-    const MOST: u8 = 63;
+    const MAX_SKIPS: u8 = 63;
 
     fn attempt<T>(&mut self, work: impl FnOnce() -> Option<T>) -> Option<T> {
-        if self.left > 0 {
-            self.left -= 1;
+        if self.skips_left > 0 {
+            self.skips_left -= 1;
             return None;
         }
         let done = work();
         *self = match done {
-            Some(_) => Self { next: self.next / 2, left: 0 },
-            None => Self { next: (2 * self.next + 1).min(Self::MOST), left: self.next },
+            Some(_) => Self { next_skips: self.next_skips / 2, skips_left: 0 },
+            None => Self { next_skips: (2 * self.next_skips + 1).min(Self::MAX_SKIPS), skips_left: self.next_skips },
         };
         done
     }
 }
 
-type Answered = (Vec<Entry>, Vec<Option<ApplyResponder<TypeConfig>>>);
+type ApplyBatch = (Vec<RaftEntry>, Vec<Option<ApplyResponder<TypeConfig>>>);
 
-impl RaftStateMachine<TypeConfig> for StateMachine {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotFiles;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = CheckpointBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         self.store.db().applied_state().map_err(|fault| self.fatal(&fault))
@@ -104,21 +104,21 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             if batch.is_empty() {
                 return Ok(());
             }
-            let answers = self.apply_batch(batch).await?;
-            for (answer, responder) in answers.into_iter().zip(responders) {
+            let responses = self.apply_batch(batch).await?;
+            for (response, responder) in responses.into_iter().zip(responders) {
                 if let Some(responder) = responder {
-                    responder.send(answer);
+                    responder.send(response);
                 }
             }
         }
     }
 
-    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<CheckpointBuilder> {
         // The last snapshot may be older than the damage, and can then rebuild a corrupt state.
-        if !force && (self.store.db().is_corrupt() || self.deferral.defers()) {
+        if !force && (self.store.db().is_corrupt() || self.deferral.should_defer()) {
             return None;
         }
-        Some(Builder {
+        Some(CheckpointBuilder {
             store: Arc::clone(&self.store),
             snapshots: Arc::clone(&self.snapshots),
             stopper: self.stopper.clone(),
@@ -126,7 +126,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         })
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
+    async fn get_snapshot_builder(&mut self) -> CheckpointBuilder {
         let builder = self.try_create_snapshot_builder(true).await;
         builder.expect("a builder is always made")
     }
@@ -139,20 +139,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             // Open the snapshot before retaining it, so that the next start never finds a damaged one. A crash in
             // between leaves a state that is newer than the snapshot, which is normal.
             store.install(&snapshot.database(), &mark, snapshot.sender(), &*machine)?;
-            RarePath::SnapshotInstalled.reached();
+            ConsensusRarePath::SnapshotInstalled.reached();
             snapshots.adopt(&snapshot, &mark)?;
             Ok(())
         };
         let installed = blocking(&self.tasks, work).await?;
-        installed.map_err(|error| failed(&self.stopper, &error))
+        installed.map_err(|error| stop_with(&self.stopper, &error))
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
         Ok(self.snapshots.current())
     }
 }
 
-impl Drop for StateMachine {
+impl Drop for StateMachineAdapter {
     /// openraft does not notice a panic of the state machine's task, so the node would silently hang.
     fn drop(&mut self) {
         self.store.db().set_running_check(None);
@@ -162,10 +162,11 @@ impl Drop for StateMachine {
     }
 }
 
-impl StateMachine {
-    /// Applies a batch. An entry that asks for a full check ends a write, so that the check sees the state at that entry.
-    async fn apply_batch(&mut self, mut batch: Vec<Entry>) -> io::Result<Vec<Vec<Blob>>> {
-        let mut answers = Vec::with_capacity(batch.len());
+impl StateMachineAdapter {
+    /// Applies a batch. An entry that asks for a full check ends a write, so that the check sees the state at that
+    /// entry.
+    async fn apply_batch(&mut self, mut batch: Vec<RaftEntry>) -> io::Result<Vec<Vec<WireBytes>>> {
+        let mut responses = Vec::with_capacity(batch.len());
         while !batch.is_empty() {
             let before = self.store.db();
             let was_corrupt = before.is_corrupt();
@@ -181,23 +182,23 @@ impl StateMachine {
                     continue;
                 }
             };
-            batch.drain(..step.answers.len());
-            answers.extend(step.answers);
+            batch.drain(..step.responses.len());
+            responses.extend(step.responses);
             if let Some(index) = step.check {
                 self.begin_check(db, index).await;
             }
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     /// Returns when an entry that met a damaged block of `db` can be tried again: after the state was rebuilt, or, in a
     /// cluster of one, after the entry was discarded. Its proposers then get no response, as after a change of leader.
-    async fn unblock(&self, db: &StateDb, entry: &mut Entry, fault: &Fault) -> io::Result<()> {
+    async fn unblock(&self, db: &StateDb, entry: &mut RaftEntry, fault: &Fault) -> io::Result<()> {
         let index = entry.log_id.index;
         let is_alone = db.roster().is_ok_and(|roster| roster.members == BTreeSet::from([self.node_id]));
         if !is_alone || self.log.has_membership_from(index)? {
             tracing::error!(index, "this node waits for a snapshot from another node: {fault}");
-            db.set_incomplete();
+            db.set_damaged();
             while self.store.db().number() == db.number() {
                 if self.stopper.is_closing() {
                     return Err(io::Error::other(fault.to_string()));
@@ -210,7 +211,7 @@ impl StateMachine {
         } else {
             let problem = format!("a checksum error blocks log entry {index}, and there is no other node: {fault}");
             let error = anyhow::anyhow!("{problem}. Check the disk and restart this node. {}", damage::LAST_RESORT);
-            return Err(failed(&self.stopper, &error));
+            return Err(stop_with(&self.stopper, &error));
         }
         Ok(())
     }
@@ -218,17 +219,17 @@ impl StateMachine {
     /// Applies a single small entry inline if its rows are in memory, because switching threads would double the time.
     /// Larger batches arrive on followers, where no client waits for them and applying inline would delay the next
     /// append.
-    async fn apply_step(&mut self, batch: &mut Vec<Entry>) -> io::Result<Result<(Step, Arc<StateDb>), Fault>> {
-        let here = || apply_step(&self.store, &*self.machine, &self.commits, batch, Pace::AtOnce).ok();
+    async fn apply_step(&mut self, batch: &mut Vec<RaftEntry>) -> io::Result<Result<(ApplyStep, Arc<StateDb>), Fault>> {
+        let inline = || apply_step(&self.store, &*self.machine, &self.commits, batch, IoMode::NonBlocking).ok();
         if let [entry] = &batch[..]
-            && size(entry) <= self.apply_here_bytes
-            && let Some(applied) = self.backoff.attempt(here)
+            && payload_bytes(entry) <= self.inline_apply_bytes
+            && let Some(applied) = self.backoff.attempt(inline)
         {
             return Ok(Ok(applied));
         }
         let (store, machine) = (Arc::clone(&self.store), Arc::clone(&self.machine));
         let (commits, entries) = (Arc::clone(&self.commits), std::mem::take(batch));
-        let work = move || (apply_step(&store, &*machine, &commits, &entries, Pace::Patient), entries);
+        let work = move || (apply_step(&store, &*machine, &commits, &entries, IoMode::Blocking), entries);
         let applied;
         (applied, *batch) = blocking(&self.tasks, work).await?;
         Ok(applied)
@@ -240,7 +241,7 @@ impl StateMachine {
         let (pinned, is_pinned) = oneshot::channel::<()>();
         self.tasks.spawn(async move {
             if let Ok(Err(error)) = tasks.blocking(move || db.run_check(index, &*machine, || drop(pinned))).await {
-                failed(&stopper, &error);
+                stop_with(&stopper, &error);
             }
         });
         // Dropping the sender is the signal, so a check that never starts does not block apply.
@@ -248,14 +249,14 @@ impl StateMachine {
     }
 
     /// Collects the entries for one write, and their responders. The batch is empty at the end of the stream.
-    async fn next_batch<S>(&self, entries: &mut S) -> io::Result<Answered>
+    async fn next_batch<S>(&self, entries: &mut S) -> io::Result<ApplyBatch>
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         let (mut batch, mut responders, mut bytes) = (Vec::new(), Vec::new(), 0);
         while batch.len() < self.max_batch_entries && bytes < self.max_batch_bytes {
             let Some((entry, responder)) = entries.try_next().await? else { break };
-            bytes += size(&entry);
+            bytes += payload_bytes(&entry);
             batch.push(entry);
             responders.push(responder);
         }
@@ -280,26 +281,26 @@ impl StateMachine {
     }
 }
 
-async fn blocking<T: Send + 'static>(tasks: &Tasks, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+async fn blocking<T: Send + 'static>(tasks: &TaskSpawner, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
     tasks.blocking(work).await.map_err(|ended| io::Error::other(format!("the state machine failed: {ended}")))
 }
 
 /// Stops the process, and returns the error that makes openraft stop.
-fn failed(stopper: &Stopper, error: &anyhow::Error) -> io::Error {
+fn stop_with(stopper: &NodeStopper, error: &anyhow::Error) -> io::Error {
     let message = damage::with_remedy(format!("{error:#}"));
     stopper.stop(message.clone());
     io::Error::other(message)
 }
 
-fn size(entry: &Entry) -> usize {
+fn payload_bytes(entry: &RaftEntry) -> usize {
     if let EntryPayload::Normal(proposals) = &entry.payload { proposals.0.len() } else { 0 }
 }
 
 /// The entries that one write has applied.
-pub(crate) struct Step {
+pub(crate) struct ApplyStep {
     /// The responses of each entry.
-    pub answers: Vec<Vec<Blob>>,
-    applied: Applied,
+    pub responses: Vec<Vec<WireBytes>>,
+    applied: AppliedPosition,
     /// The index of the last entry, if it requests a full check.
     check: Option<u64>,
 }
@@ -307,56 +308,61 @@ pub(crate) struct Step {
 /// [`apply_to`] on the current generation, which it returns too.
 fn apply_step(
     store: &StateStore,
-    machine: &dyn Machine,
+    machine: &dyn ReplicatedMachine,
     commits: &AtomicU64,
-    batch: &[Entry],
-    pace: Pace,
-) -> Result<(Step, Arc<StateDb>), Fault> {
+    batch: &[RaftEntry],
+    pace: IoMode,
+) -> Result<(ApplyStep, Arc<StateDb>), Fault> {
     let _writer = store.lock_writer(pace).ok_or_else(|| Fault("the state is being replaced".to_owned()))?;
     let db = store.db();
     // A state that was rebuilt while an entry was blocked may already contain that entry and later ones.
     let applied = store.applied();
     let contained = batch.iter().take_while(|entry| Some(entry.log_id.index) <= applied.index).count();
     if contained > 0 {
-        return Ok((Step { answers: vec![Vec::new(); contained], applied, check: None }, db));
+        return Ok((ApplyStep { responses: vec![Vec::new(); contained], applied, check: None }, db));
     }
     let step = apply_to(&db, machine, if db.is_corrupt() { &batch[..1] } else { batch }, pace)?;
     if step.check.is_some() {
         db.set_running_check(step.check);
     }
     // Update the counter before waking the waiters.
-    commits.fetch_add(step.answers.iter().map(Vec::len).sum::<usize>() as u64, Ordering::Relaxed);
+    commits.fetch_add(step.responses.iter().map(Vec::len).sum::<usize>() as u64, Ordering::Relaxed);
     store.set_applied(step.applied);
-    report_change(&db, || batch[..step.answers.len()].iter().map(observed).collect());
+    report_change(&db, || batch[..step.responses.len()].iter().map(observed).collect());
     Ok((step, db))
 }
 
-fn observed(entry: &Entry) -> AppliedEntry {
+fn observed(entry: &RaftEntry) -> AppliedEntry {
     let proposals = if let EntryPayload::Normal(proposals) = &entry.payload { Some(proposals.0.clone()) } else { None };
     AppliedEntry { term: entry.log_id.leader_id.term, index: entry.log_id.index, proposals }
 }
 
 /// Applies entries up to the first that asks for a full check and writes their changes, or does nothing.
-pub(crate) fn apply_to(db: &StateDb, machine: &dyn Machine, batch: &[Entry], pace: Pace) -> Result<Step, Fault> {
+pub(crate) fn apply_to(
+    db: &StateDb,
+    machine: &dyn ReplicatedMachine,
+    batch: &[RaftEntry],
+    pace: IoMode,
+) -> Result<ApplyStep, Fault> {
     let latest = db.latest(pace);
     let (_, mut membership) = db.applied_state()?;
-    let mut overlay = Overlay::new(&latest);
-    let (mut answers, mut hashes) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
+    let mut overlay = StoreOverlay::new(&latest);
+    let (mut responses, mut hashes) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
     let (mut last, mut used, mut check) = (None, None, None);
     let mut hash = running_hash::stored(&latest)?;
     for entry in batch {
         let index = entry.log_id.index;
-        let answer = match &entry.payload {
+        let response = match &entry.payload {
             EntryPayload::Blank => Vec::new(),
             EntryPayload::Normal(proposals) => {
-                let mut hashing = Hashing::new(&mut overlay, machine);
-                let answers = machine.apply(&mut hashing, index, &proposals.0)?;
+                let mut hashing = HashingStore::new(&mut overlay, machine);
+                let responses = machine.apply(&mut hashing, index, &proposals.0)?;
                 if hash.is_some() || machine.schema(&hashing)? >= Schema::SECOND {
                     // The entry that forms the cluster records a check without asking for one.
                     check = (hash.is_some() && hashing.changed_check).then_some(index);
                     hash = Some(hashing.after(hash.unwrap_or(0)));
                 }
-                answers.into_iter().map(Blob::from).collect()
+                responses.into_iter().map(WireBytes::from).collect()
             }
             EntryPayload::Membership(change) => {
                 let ids: &mut BTreeSet<u64> = match &mut used {
@@ -368,7 +374,7 @@ pub(crate) fn apply_to(db: &StateDb, machine: &dyn Machine, batch: &[Entry], pac
                 Vec::new()
             }
         };
-        answers.push(answer);
+        responses.push(response);
         hashes.extend(hash.map(|hash| (index, hash)));
         last = Some(entry.log_id);
         if check.is_some() {
@@ -380,27 +386,27 @@ pub(crate) fn apply_to(db: &StateDb, machine: &dyn Machine, batch: &[Entry], pac
     db.write(changes, &AppliedRecord::new(last.as_ref(), &membership), used, pace)?;
     let mut recent = db.hashes();
     hashes.into_iter().for_each(|(index, hash)| recent.push(index, hash));
-    Ok(Step { answers, applied: Applied { index: last.map(|id| id.index), time, schema }, check })
+    Ok(ApplyStep { responses, applied: AppliedPosition { index: last.map(|id| id.index), time, schema }, check })
 }
 
 /// Takes one snapshot, in a task of its own.
-pub(crate) struct Builder {
+pub(crate) struct CheckpointBuilder {
     store: Arc<StateStore>,
-    snapshots: Arc<Snapshots>,
-    stopper: Stopper,
-    tasks: Tasks,
+    snapshots: Arc<SnapshotStore>,
+    stopper: NodeStopper,
+    tasks: TaskSpawner,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     type SnapshotData = SnapshotFiles;
 
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+    async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
         let taken = blocking(&self.tasks, move || snapshots.take(&store.db())).await?;
         // A checksum error is no reason to stop: the state is rebuilt, and the last snapshot serves until then.
         let taken =
             taken.or_else(|error| self.snapshots.current().filter(|_| self.store.db().is_corrupt()).ok_or(error));
-        taken.map_err(|error| failed(&self.stopper, &error))
+        taken.map_err(|error| stop_with(&self.stopper, &error))
     }
 }
 
@@ -409,8 +415,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempts_that_keep_failing_become_rare_and_are_made_again_once_they_succeed() {
-        let (mut backoff, mut wasted) = (Backoff::default(), 0);
+    fn backs_off_after_failures_and_recovers() {
+        let (mut backoff, mut wasted) = (InlineApplyBackoff::default(), 0);
         for _ in 0..1_000 {
             backoff.attempt::<()>(|| {
                 wasted += 1;

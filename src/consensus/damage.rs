@@ -10,10 +10,10 @@ use super::{files, fragments};
 use ringmaster_platform::fs;
 
 /// The prefix of the folders that damaged files are moved to. Nothing reads or deletes them.
-pub(crate) const ASIDE: &str = "damaged-";
+pub(crate) const DAMAGED_PREFIX: &str = "damaged-";
 
 /// The file in a database's folder that names its manifest and the manifest's size at the last open.
-const OPENED: &str = "OPENED";
+const OPENED_FILE: &str = "OPENED";
 /// The first word of that file. A file of another format is ignored, and replaced after the open.
 const OPENED_FORMAT: &str = "1 ";
 
@@ -24,25 +24,25 @@ pub(crate) const LAST_RESORT: &str =
 /// Stored data is wrong or missing, as opposed to unreadable for now.
 #[derive(Debug, thiserror::Error)]
 #[error("{} is damaged: {what}", place.display())]
-pub(crate) struct Damaged {
+pub(crate) struct DamagedStoreError {
     pub place: PathBuf,
     pub what: String,
     /// The state opens, but a quorum of the other nodes had a different one.
     pub disagreed: bool,
 }
 
-impl Damaged {
+impl DamagedStoreError {
     pub(crate) fn at(place: &Path, what: impl Display) -> anyhow::Error {
         Self { place: place.to_owned(), what: what.to_string(), disagreed: false }.into()
     }
 }
 
-/// Classifies an error of RocksDB about the database in `dir`. Only its text tells a missing file from an unreadable one,
-/// and it reports some errors of the operating system as corruption.
+/// Classifies an error of RocksDB about the database in `dir`. Only its text tells a missing file from an unreadable
+/// one, and it reports some errors of the operating system as corruption.
 pub(crate) fn classify(dir: &Path, error: &str) -> anyhow::Error {
     let is_missing = error.contains("No such file or directory");
     if is_missing || is_corruption(error) {
-        Damaged::at(dir, error)
+        DamagedStoreError::at(dir, error)
     } else {
         anyhow::anyhow!("cannot open the database in {}: {error}", dir.display())
     }
@@ -57,7 +57,7 @@ pub(crate) fn is_corruption(error: &str) -> bool {
 #[cfg(feature = "simulation")]
 pub(crate) fn classify_model(dir: &Path, error: &std::io::Error) -> anyhow::Error {
     match error.kind() {
-        std::io::ErrorKind::InvalidData | std::io::ErrorKind::NotFound => Damaged::at(dir, error),
+        std::io::ErrorKind::InvalidData | std::io::ErrorKind::NotFound => DamagedStoreError::at(dir, error),
         _ => anyhow::anyhow!("cannot open the database in {}: {error}", dir.display()),
     }
 }
@@ -74,13 +74,13 @@ fn manifest_number(name: &str) -> Option<u64> {
     name.strip_prefix("MANIFEST-")?.parse().ok()
 }
 
-/// Records the manifest of a database that was just opened, for [`check_manifest`]. RocksDB has synced the manifest. The
-/// record needs no sync, because an older or incomplete one only weakens the check.
+/// Records the manifest of a database that was just opened, for [`check_manifest`]. RocksDB has synced the manifest.
+/// The record needs no sync, because an older or incomplete one only weakens the check.
 pub(crate) fn record_manifest(dir: &Path) {
     let Some((name, size)) = manifest(dir) else { return };
-    let file = fs::private().create(true).truncate(true).open(dir.join(OPENED));
+    let file = fs::private().create(true).truncate(true).open(dir.join(OPENED_FILE));
     if let Err(error) = file.and_then(|mut file| file.write_all(format!("{OPENED_FORMAT}{name} {size}\n").as_bytes())) {
-        tracing::warn!(%error, "cannot write {}", dir.join(OPENED).display());
+        tracing::warn!(%error, "cannot write {}", dir.join(OPENED_FILE).display());
     }
 }
 
@@ -100,13 +100,13 @@ pub(crate) fn check_manifest(dir: &Path) -> anyhow::Result<()> {
         check_headers(dir, &name)?;
     }
     let recorded = || {
-        let text = fs::read_to_string(dir.join(OPENED)).ok()?;
+        let text = fs::read_to_string(dir.join(OPENED_FILE)).ok()?;
         let (name, size) = text.strip_prefix(OPENED_FORMAT)?.strip_suffix('\n')?.split_once(' ')?;
         Some((manifest_number(name)?, size.parse::<u64>().ok()?))
     };
     match (manifest(dir), recorded()) {
         (Some((name, size)), Some((number, before))) if (manifest_number(&name), size) < (Some(number), before) => {
-            Err(Damaged::at(dir, format!("{name} is shorter or older than the manifest of the last start")))
+            Err(DamagedStoreError::at(dir, format!("{name} is shorter or older than the manifest of the last start")))
         }
         _ => Ok(()),
     }
@@ -124,7 +124,7 @@ pub(crate) fn check_write_ahead_logs(dir: &Path) -> anyhow::Result<()> {
 fn check_headers(dir: &Path, name: &str) -> anyhow::Result<()> {
     let path = dir.join(name);
     if fragments::hides_records(&path).with_context(|| format!("cannot read {}", path.display()))? {
-        return Err(Damaged::at(dir, format!("a record of {name} has a corrupt length")));
+        return Err(DamagedStoreError::at(dir, format!("a record of {name} has a corrupt length")));
     }
     Ok(())
 }
@@ -134,8 +134,9 @@ fn check_headers(dir: &Path, name: &str) -> anyhow::Result<()> {
 /// # Errors
 /// When the disk fails.
 pub(crate) fn move_aside(root: &Path, names: &[String]) -> anyhow::Result<PathBuf> {
-    let used = files::list_names(root)?.into_iter().filter_map(|name| name.strip_prefix(ASIDE)?.parse::<u32>().ok());
-    let aside = root.join(format!("{ASIDE}{}", used.max().map_or(1, |last| u64::from(last) + 1)));
+    let used =
+        files::list_names(root)?.into_iter().filter_map(|name| name.strip_prefix(DAMAGED_PREFIX)?.parse::<u32>().ok());
+    let aside = root.join(format!("{DAMAGED_PREFIX}{}", used.max().map_or(1, |last| u64::from(last) + 1)));
     if names.is_empty() {
         return Ok(aside);
     }
@@ -164,11 +165,11 @@ pub(crate) fn explain(store: &str, dir: &Path, node: u64, what: &str) -> String 
 /// Appends advice to the message of a disk failure. It matches on the text, because RocksDB reports nothing else.
 pub(crate) fn with_remedy(failure: impl Into<String>) -> String {
     let failure = failure.into();
-    let says = |words: &[&str]| words.iter().any(|word| failure.contains(word));
-    let remedy = if says(&["No space left on device", "Disk quota exceeded"]) {
+    let mentions = |words: &[&str]| words.iter().any(|word| failure.contains(word));
+    let remedy = if mentions(&["No space left on device", "Disk quota exceeded"]) {
         "The disk is full: free some space (check with `df -h`) and restart this node; it catches up automatically. No \
          acknowledged write is lost"
-    } else if says(&["IO error", "Input/output error", "Read-only file system"]) {
+    } else if mentions(&["IO error", "Input/output error", "Read-only file system"]) {
         "The disk may be failing: check it (dmesg, df) before you restart this node"
     } else {
         return failure;
@@ -182,7 +183,7 @@ mod tests {
 
     #[test]
     fn an_unreadable_file_is_not_damage() {
-        let is_damage = |error| classify(Path::new("/d"), error).is::<Damaged>();
+        let is_damage = |error| classify(Path::new("/d"), error).is::<DamagedStoreError>();
         assert!(is_damage("Corruption: checksum mismatch"));
         assert!(is_damage("IO error: No such file or directory: While opening a file: /d/MANIFEST-000005"));
         assert!(!is_damage("IO error: While pread offset 0 len 53: /d/000008.sst: Input/output error"));
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_and_a_failing_one_are_told_apart() {
+    fn distinguishes_full_disk_from_failing_disk() {
         let full =
             with_remedy("cannot write to /d: IO error: No space left on device: While appending to file: /d/1.log");
         assert!(full.ends_with("No acknowledged write is lost") && full.contains("df -h"), "{full}");

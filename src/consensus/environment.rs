@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use super::tasks::Tasks;
-use super::transport::{KnownCluster, Peers};
+use super::tasks::TaskSpawner;
+use super::transport::{PeerTransport, SharedClusterId};
 use ringmaster_platform::clock::SharedClock;
 
 /// A node's clock, runtimes and connections to other nodes. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Environment {
+pub(crate) struct NodeEnvironment {
     pub clock: SharedClock,
-    pub tasks: Tasks,
-    pub peers: Arc<dyn Peers>,
+    pub tasks: TaskSpawner,
+    pub peers: Arc<dyn PeerTransport>,
     /// The cluster that `peers` names in every call. The node sets it.
-    pub cluster: KnownCluster,
+    pub cluster: SharedClusterId,
 }

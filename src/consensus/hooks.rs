@@ -2,7 +2,7 @@
 
 ringmaster_types::rare_paths! {
     /// Paths of consensus that a long simulation must reach.
-    pub enum RarePath {
+    pub enum ConsensusRarePath {
         SnapshotTaken = "snapshot taken",
         SnapshotSent = "snapshot sent",
         SnapshotResumed = "snapshot transfer resumed",
@@ -32,7 +32,7 @@ ringmaster_types::rare_paths! {
 
 ringmaster_types::simulated_bugs! {
     /// Mistakes in consensus that the simulator must catch, and switches for the second layers that would hide them.
-    pub enum Bug {
+    pub enum ConsensusBug {
         /// Log entries are acknowledged without a sync.
         NoAppendSync = "no_append_sync",
         /// A vote is granted without a sync.

@@ -40,15 +40,15 @@ mod threads;
 mod transport;
 mod types;
 
-pub use handle::{Handle, QueryKind, Seen};
-pub use log::KeepLog;
-pub use membership::{MembershipChange, MembershipError, MembershipProgress, Stage};
-pub use offline::{Inspection, inspect};
+pub use handle::{ConsensusHandle, ObservedIndex, QueryKind};
+pub use log::LogRetention;
+pub use membership::{MembershipChange, MembershipError, MembershipProgress, MembershipStage};
+pub use offline::{StateInspection, inspect};
 #[doc(hidden)]
-pub use options::Setup;
-pub use options::{Member, Options, Tuning};
+pub use options::ConsensusSetup;
+pub use options::{ClusterMember, ConsensusOptions, ConsensusTuning};
 pub use status::{
-    AskError, CORRUPT_STATE, MemberCheck, MemberStatus, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck,
-    Role, Room, Status, StepDownReason,
+    CORRUPT_STATE, ConsensusMetrics, ConsensusStatus, FreeSpaceLevel, MemberCheck, MemberStatus, PeerRequestError,
+    PeerService, ProposeError, RaftRole, ReadError, ReplicaCheck, StepDownReason,
 };
-pub use transport::{AnswerBody, KnownCluster, MemberCalls};
+pub use transport::{MemberRequestHandler, MemberResponseBody, SharedClusterId};

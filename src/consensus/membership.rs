@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::options::Member;
+use super::options::ClusterMember;
 use ringmaster_domain::NodeId;
 
 /// A requested change. Repeating it is safe, and resumes the previous attempt.
@@ -24,7 +24,7 @@ pub enum MembershipChange {
 }
 
 impl MembershipChange {
-    pub fn add(member: &Member) -> Self {
+    pub fn add(member: &ClusterMember) -> Self {
         Self::Add { node: member.id.0, url: member.url.clone(), peer: member.peer.clone() }
     }
 
@@ -50,7 +50,7 @@ impl std::fmt::Display for MembershipChange {
 pub struct MembershipProgress {
     /// The affected node; for a transfer, the new leader.
     pub node: u64,
-    pub stage: Stage,
+    pub stage: MembershipStage,
     /// The number of log entries that a learner lacks. `None` until it has responded.
     pub lag: Option<u64>,
     /// The sent and total bytes of a snapshot that the learner is receiving.
@@ -59,7 +59,7 @@ pub struct MembershipProgress {
 
 /// The stages of a change, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Stage {
+pub enum MembershipStage {
     /// The leader checks the new node and sends it the cluster id.
     Greeting,
     /// The node is a learner and is receiving the log or a snapshot.
@@ -87,14 +87,19 @@ pub enum Stage {
 }
 
 impl MembershipProgress {
-    pub const fn at(node: u64, stage: Stage) -> Self {
+    pub const fn at(node: u64, stage: MembershipStage) -> Self {
         Self { node, stage, lag: None, snapshot: None }
     }
 
     pub const fn is_done(&self) -> bool {
         matches!(
             self.stage,
-            Stage::Voter | Stage::Removed | Stage::Moved | Stage::Leads | Stage::Risen | Stage::Learner
+            MembershipStage::Voter
+                | MembershipStage::Removed
+                | MembershipStage::Moved
+                | MembershipStage::Leads
+                | MembershipStage::Risen
+                | MembershipStage::Learner
         )
     }
 }
@@ -120,7 +125,7 @@ pub enum MembershipError {
 
 /// The failure of one attempt at a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Obstacle {
+pub(crate) enum ChangeAttemptError {
     /// The change can be retried at the next leader.
     NotLeader(String),
     Refused(String),
@@ -129,7 +134,7 @@ pub(crate) enum Obstacle {
     Unknown(String),
 }
 
-impl std::fmt::Display for Obstacle {
+impl std::fmt::Display for ChangeAttemptError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NotLeader(text) | Self::Refused(text) | Self::Busy(text) | Self::Unknown(text) => f.write_str(text),
@@ -138,4 +143,4 @@ impl std::fmt::Display for Obstacle {
 }
 
 /// The result of one attempt at the leader. Also sent on the wire.
-pub(crate) type Attempt = Result<MembershipProgress, Obstacle>;
+pub(crate) type ChangeAttemptResult = Result<MembershipProgress, ChangeAttemptError>;

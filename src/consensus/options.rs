@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-use super::log::KeepLog;
-use super::transport::MemberCalls;
+use super::log::LogRetention;
+use super::transport::MemberRequestHandler;
 use ringmaster_domain::NodeId;
 use ringmaster_domain::terms::Policy;
-use ringmaster_listener::{Counts, Gate, Limits, Socket};
+use ringmaster_listener::{ConnectionLimiter, ListenSocket, ListenerLimits, ListenerMetrics};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_trust::Credentials;
+use ringmaster_trust::MemberCredentials;
 use ringmaster_types::simulation::tuned;
 
 /// The options for starting consensus on a directory node.
 #[derive(Debug)]
-pub struct Options {
+pub struct ConsensusOptions {
     pub node_id: NodeId,
     /// Created if missing. Only one process may use it at a time.
     pub data_dir: PathBuf,
@@ -29,43 +29,43 @@ pub struct Options {
     pub peer_url: String,
     pub cluster_name: String,
     /// The first members, this node among them; with `join`, the members that are there already.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     /// Wait to be added to a running cluster rather than form one.
     pub join: bool,
     /// This node's certificate and trusted CAs.
-    pub credentials: Credentials,
+    pub credentials: MemberCredentials,
     /// Handles requests at the peer port other than calls between directory nodes.
-    pub others: Option<Arc<dyn MemberCalls>>,
+    pub others: Option<Arc<dyn MemberRequestHandler>>,
     /// The initial policy of a new cluster. An existing cluster ignores it.
     pub policy: Policy,
     pub clock: SharedClock,
-    pub tuning: Tuning,
+    pub tuning: ConsensusTuning,
 }
 
 /// [`ConsensusOptions`] with a listener that may be simulated.
 #[derive(Debug)]
-pub struct Setup {
+pub struct ConsensusSetup {
     pub node_id: NodeId,
     pub data_dir: PathBuf,
-    pub peer_listener: Socket,
+    pub peer_listener: ListenSocket,
     pub url: String,
     pub peer_url: String,
     pub cluster_name: String,
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     pub join: bool,
-    pub credentials: Credentials,
-    pub others: Option<Arc<dyn MemberCalls>>,
+    pub credentials: MemberCredentials,
+    pub others: Option<Arc<dyn MemberRequestHandler>>,
     pub policy: Policy,
     pub clock: SharedClock,
-    pub tuning: Tuning,
+    pub tuning: ConsensusTuning,
 }
 
-impl Options {
-    pub(crate) fn into_setup(self) -> anyhow::Result<Setup> {
-        Ok(Setup {
+impl ConsensusOptions {
+    pub(crate) fn into_setup(self) -> anyhow::Result<ConsensusSetup> {
+        Ok(ConsensusSetup {
             node_id: self.node_id,
             data_dir: self.data_dir,
-            peer_listener: Socket::from_std(self.peer_listener).context("cannot use the peer listener")?,
+            peer_listener: ListenSocket::from_std(self.peer_listener).context("cannot use the peer listener")?,
             url: self.url,
             peer_url: self.peer_url,
             cluster_name: self.cluster_name,
@@ -82,19 +82,19 @@ impl Options {
 
 /// The options that a running node still needs.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub(crate) struct ConsensusSettings {
     pub node_id: NodeId,
     pub url: String,
     pub peer_url: String,
     pub cluster_name: String,
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     pub join: bool,
-    pub tuning: Tuning,
+    pub tuning: ConsensusTuning,
 }
 
 /// The id and addresses of a directory node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct ClusterMember {
     pub id: NodeId,
     pub url: String,
     /// The peer address, `https://host:port`.
@@ -103,7 +103,7 @@ pub struct Member {
 
 /// The timeouts and size limits of consensus.
 #[derive(Clone, Debug)]
-pub struct Tuning {
+pub struct ConsensusTuning {
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
@@ -120,7 +120,7 @@ pub struct Tuning {
     pub snapshot_after_bytes: u64,
     /// How much of the log is retained behind a snapshot, for nodes that were away. Nothing is retained on a nearly
     /// full disk.
-    pub keep_log: KeepLog,
+    pub keep_log: LogRetention,
     /// How many bytes of a snapshot's file go in one request.
     pub snapshot_chunk_bytes: usize,
     /// How long a proposal is retried before its outcome is reported as unknown.
@@ -135,12 +135,12 @@ pub struct Tuning {
     /// Bytes of the block cache that the log and the state share.
     pub cache_bytes: u64,
     /// Limits the connections of the peer listener.
-    pub gate: Gate,
+    pub gate: ConnectionLimiter,
     /// A test switch: every sync of the log takes this much longer.
     pub sync_delay: Option<Duration>,
 }
 
-impl Default for Tuning {
+impl Default for ConsensusTuning {
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(100),
@@ -151,7 +151,7 @@ impl Default for Tuning {
             apply_here_bytes: tuned("bytes applied inline", 16 << 10, 0..=2 << 10) as usize,
             snapshot_after: 50_000,
             snapshot_after_bytes: 256 << 20,
-            keep_log: KeepLog { bytes: 1 << 30, time: Duration::from_secs(15 * 60) },
+            keep_log: LogRetention { bytes: 1 << 30, time: Duration::from_secs(15 * 60) },
             snapshot_chunk_bytes: 1 << 20,
             propose_deadline: Duration::from_secs(6),
             read_deadline: Duration::from_secs(3),
@@ -159,7 +159,7 @@ impl Default for Tuning {
             slow_sync: Duration::from_millis(tuned("slow sync", 200, 10..=60)),
             disk_reserve: None,
             cache_bytes: ringmaster_rocks::DEFAULT_CACHE_BYTES as u64,
-            gate: Gate::new("peers", Limits::default(), Counts::default()),
+            gate: ConnectionLimiter::new("peers", ListenerLimits::default(), ListenerMetrics::default()),
             sync_delay: None,
         }
     }

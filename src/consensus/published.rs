@@ -1,6 +1,7 @@
 //! A value that one task publishes and other tasks read or wait on.
 //!
-//! Unlike tokio's `watch`, it hands out the value without holding a lock, and wakes waiters in the order of their arrival.
+//! Unlike tokio's `watch`, it hands out the value without holding a lock, and wakes waiters in the order of their
+//! arrival.
 
 use std::sync::Arc;
 
@@ -9,14 +10,14 @@ use tokio::sync::Notify;
 
 /// A shared value whose changes can be awaited.
 #[derive(Debug, Default)]
-pub(crate) struct Published<T> {
+pub(crate) struct WatchedValue<T> {
     value: Mutex<Arc<T>>,
-    news: Notify,
+    notify: Notify,
 }
 
-impl<T: PartialEq> Published<T> {
+impl<T: PartialEq> WatchedValue<T> {
     pub(crate) fn new(value: T) -> Self {
-        Self { value: Mutex::new(Arc::new(value)), news: Notify::new() }
+        Self { value: Mutex::new(Arc::new(value)), notify: Notify::new() }
     }
 
     /// Returns the current value.
@@ -35,21 +36,21 @@ impl<T: PartialEq> Published<T> {
             changed
         };
         if changed {
-            self.news.notify_waiters();
+            self.notify.notify_waiters();
         }
     }
 
     /// Waits until `pick` returns a result for the current value. Short-lived values may be missed.
     pub(crate) async fn wait_for<R>(&self, mut pick: impl FnMut(&T) -> Option<R>) -> R {
-        let mut news = std::pin::pin!(self.news.notified());
+        let mut notified = std::pin::pin!(self.notify.notified());
         loop {
             // Register before checking, so that no change is missed.
-            news.as_mut().enable();
+            notified.as_mut().enable();
             if let Some(found) = pick(&self.get()) {
                 return found;
             }
-            news.as_mut().await;
-            news.set(self.news.notified());
+            notified.as_mut().await;
+            notified.set(self.notify.notified());
         }
     }
 
@@ -70,8 +71,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn whoever_waits_is_woken_in_order_and_misses_nothing() {
-        let (value, order) = (Arc::new(Published::new(0)), Arc::new(Mutex::new(Vec::new())));
+    async fn wakes_waiters_in_order_without_lost_wakeups() {
+        let (value, order) = (Arc::new(WatchedValue::new(0)), Arc::new(Mutex::new(Vec::new())));
         let waiters: Vec<_> = (0..20)
             .map(|waiter| {
                 let (value, order) = (Arc::clone(&value), Arc::clone(&order));

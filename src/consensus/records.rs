@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId;
 
-use super::types::{Blob, Entry, LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
+use super::types::{LeaderId, LogId, Membership, NodeAddresses, RaftEntry, StoredMembership, Vote, WireBytes};
 use ringmaster_types::record::declare::{choice, record};
-use ringmaster_types::record::{self, Message, Writer};
+use ringmaster_types::record::{self, RecordMessage, RecordWriter};
 
 const VERSION: u8 = 1;
 const HEADER: usize = 5;
@@ -31,8 +31,8 @@ pub(crate) enum RecordError {
 }
 
 /// A record in its envelope, for storing under `key`.
-pub(crate) fn seal(key: &[u8], record: &impl Message) -> Vec<u8> {
-    let mut out = Writer::new(vec![VERSION, 0, 0, 0, 0]);
+pub(crate) fn seal(key: &[u8], record: &impl RecordMessage) -> Vec<u8> {
+    let mut out = RecordWriter::new(vec![VERSION, 0, 0, 0, 0]);
     record.write_fields(&mut out);
     let mut bytes = out.finish().0;
     let crc = checksum(key, &bytes[HEADER..]);
@@ -41,7 +41,7 @@ pub(crate) fn seal(key: &[u8], record: &impl Message) -> Vec<u8> {
 }
 
 /// The record in an envelope that was stored under `key`.
-pub(crate) fn open<M: Message>(key: &[u8], bytes: &[u8]) -> Result<M, RecordError> {
+pub(crate) fn open<M: RecordMessage>(key: &[u8], bytes: &[u8]) -> Result<M, RecordError> {
     let (Some(&version), Some(crc), Some(body)) = (bytes.first(), bytes.get(1..HEADER), bytes.get(HEADER..)) else {
         return Err(RecordError::Malformed(format!("it has only {} bytes", bytes.len())));
     };
@@ -90,7 +90,7 @@ choice! {
     pub(crate) enum PayloadRecord as "payload" {
         /// The first entry of a leader's term: nothing but its id.
         Blank(bool) = 2,
-        Command(Blob) = 3,
+        Command(WireBytes) = 3,
         Membership(MembershipRecord) = 4,
     }
 }
@@ -134,14 +134,14 @@ record! {
 record! {
     /// The positions that other members have acknowledged to this node.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct RecollectionsRecord as "recollections" {
-        pub of: Vec<AcknowledgedRecord> = 1,
+    pub(crate) struct PeerAcksRecord as "recollections" {
+        pub of: Vec<PeerAckRecord> = 1,
     }
 }
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct AcknowledgedRecord as "member acknowledgement" {
+    pub(crate) struct PeerAckRecord as "member acknowledgement" {
         pub member: u64 = 1,
         pub term: u64 = 2,
         pub leader: u64 = 3,
@@ -152,7 +152,7 @@ record! {
 record! {
     /// Every node id that was ever in the membership.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct UsedRecord as "used ids" {
+    pub(crate) struct UsedNodeIdsRecord as "used ids" {
         pub ids: Vec<u64> = 1,
     }
 }
@@ -160,7 +160,7 @@ record! {
 record! {
     /// The running hash of all row changes.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct HashRecord as "running hash" {
+    pub(crate) struct RunningHashRecord as "running hash" {
         pub hash: u64 = 1,
     }
 }
@@ -168,7 +168,7 @@ record! {
 record! {
     /// The last full check that the log asked for.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct CheckRecord as "last full check" {
+    pub(crate) struct FullCheckRecord as "last full check" {
         /// Its log entry; 0 in a new cluster, whose first check is due a day after it formed.
         pub index: u64 = 1,
         /// The cluster time of that entry, in milliseconds.
@@ -229,17 +229,17 @@ impl TryFrom<&MembershipRecord> for Membership {
         }
         let configs: Vec<BTreeSet<u64>> =
             record.configs.iter().map(|config| config.ids.iter().copied().collect()).collect();
-        let nodes: BTreeMap<u64, PeerNode> = record
+        let nodes: BTreeMap<u64, NodeAddresses> = record
             .nodes
             .iter()
-            .map(|node| (node.id, PeerNode { url: node.url.clone(), peer: node.peer.clone() }))
+            .map(|node| (node.id, NodeAddresses { url: node.url.clone(), peer: node.peer.clone() }))
             .collect();
         Self::new(configs, nodes).map_err(|error| RecordError::Malformed(error.to_string()))
     }
 }
 
-impl From<&Entry> for EntryRecord {
-    fn from(entry: &Entry) -> Self {
+impl From<&RaftEntry> for EntryRecord {
+    fn from(entry: &RaftEntry) -> Self {
         let payload = match &entry.payload {
             EntryPayload::Blank => PayloadRecord::Blank(true),
             EntryPayload::Normal(command) => PayloadRecord::Command(command.clone()),
@@ -250,13 +250,13 @@ impl From<&Entry> for EntryRecord {
 }
 
 impl EntryRecord {
-    pub(crate) fn into_entry(self) -> Result<Entry, RecordError> {
+    pub(crate) fn into_entry(self) -> Result<RaftEntry, RecordError> {
         let payload = match self.payload {
             PayloadRecord::Blank(_) => EntryPayload::Blank,
             PayloadRecord::Command(command) => EntryPayload::Normal(command),
             PayloadRecord::Membership(membership) => EntryPayload::Membership((&membership).try_into()?),
         };
-        Ok(Entry { log_id: (&self.id).into(), payload })
+        Ok(RaftEntry { log_id: (&self.id).into(), payload })
     }
 }
 
@@ -284,20 +284,21 @@ mod tests {
     use super::*;
     use ringmaster_testkit::fuzz::try_bytes;
 
-    fn entry() -> Entry {
-        Entry {
+    fn entry() -> RaftEntry {
+        RaftEntry {
             log_id: LogId::new(LeaderId::new(3, 2), 17),
-            payload: EntryPayload::Normal(Blob::from(b"command".to_vec())),
+            payload: EntryPayload::Normal(WireBytes::from(b"command".to_vec())),
         }
     }
 
     #[test]
-    fn an_entry_comes_back_as_it_was() {
+    fn entries_round_trip() {
         let key = 17_u64.to_be_bytes();
-        let nodes = BTreeMap::from([(1, PeerNode { url: "u".into(), peer: "p".into() }), (2, PeerNode::default())]);
+        let nodes =
+            BTreeMap::from([(1, NodeAddresses { url: "u".into(), peer: "p".into() }), (2, NodeAddresses::default())]);
         let membership = Membership::new(vec![BTreeSet::from([1])], nodes).unwrap();
         for payload in [entry().payload, EntryPayload::Blank, EntryPayload::Membership(membership)] {
-            let written = Entry { payload, ..entry() };
+            let written = RaftEntry { payload, ..entry() };
             let sealed = seal(&key, &EntryRecord::from(&written));
             let read = open::<EntryRecord>(&key, &sealed).unwrap().into_entry().unwrap();
             assert_eq!((written.log_id, written.payload), (read.log_id, read.payload));
@@ -313,7 +314,7 @@ mod tests {
     const GOLDEN_ENTRY: &str = "01948baf260a060803100218111a07636f6d6d616e64";
 
     #[test]
-    fn every_flipped_bit_is_seen() {
+    fn detects_every_flipped_bit() {
         let key = 17_u64.to_be_bytes();
         let sealed = seal(&key, &EntryRecord::from(&entry()));
         for bit in 0..sealed.len() * 8 {
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_are_bent() {
+    fn fuzz_records() {
         let key = 17_u64.to_be_bytes();
         let sealed = seal(&key, &EntryRecord::from(&entry()));
         let applied = AppliedRecord::new(Some(&entry().log_id), &StoredMembership::default());

@@ -1,7 +1,8 @@
 //! Notifications of a change in this node's role, vote, leader or membership.
 //!
-//! openraft's server metrics report these, but also the time of the last contact with the leader, which changes with every
-//! append. Filtering them on Raft's thread saves a follower a status update and a wake-up of another thread per append.
+//! openraft's server metrics report these, but also the time of the last contact with the leader, which changes with
+//! every append. Filtering them on Raft's thread saves a follower a status update and a wake-up of another thread per
+//! append.
 
 use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
 use openraft::metrics::RaftServerMetrics;

@@ -16,7 +16,7 @@ pub trait PeerService: Send + Sync + 'static {
 
 /// A node's role in Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum RaftRole {
     Leader,
     Follower,
     /// Replicates the log without voting. Also the role of a node that has not joined a cluster yet.
@@ -25,7 +25,7 @@ pub enum Role {
 
 /// A disk's free space, relative to its reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Room {
+pub enum FreeSpaceLevel {
     #[default]
     Ample,
     /// Less than twice the reserve.
@@ -36,7 +36,7 @@ pub enum Room {
 
 /// A node's view of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Status {
+pub struct ConsensusStatus {
     pub node_id: NodeId,
     /// `None` until the cluster has formed.
     pub cluster_id: Option<ClusterId>,
@@ -46,7 +46,7 @@ pub struct Status {
     pub schema: Schema,
     /// `None` while no leader is known, or while this node leads but has lost its quorum.
     pub leader: Option<NodeId>,
-    pub role: Role,
+    pub role: RaftRole,
     /// This node has applied what was committed before it was started, is not far behind now, and knows a leader.
     pub ready: bool,
     pub last_log_index: Option<u64>,
@@ -82,12 +82,13 @@ pub struct MemberStatus {
     pub snapshot_index: Option<u64>,
     /// Bytes that its disk has left.
     pub disk_free: Option<u64>,
-    pub room: Room,
+    pub room: FreeSpaceLevel,
     /// The median duration of its recent log syncs, or `None` if there were none.
     pub sync: Option<Duration>,
     /// The release that the member runs, or empty if unknown.
     pub version: String,
-    /// A fault and what to do about it: its disk was rolled back, or its state is damaged or disagrees with this node's.
+    /// A fault and what to do about it: its disk was rolled back, or its state is damaged or disagrees with this
+    /// node's.
     pub trouble: Option<String>,
 }
 
@@ -138,7 +139,7 @@ impl StepDownReason {
         [Self::SlowDisk, Self::Asked, Self::Removal, Self::Shutdown, Self::Overtaken, Self::NoMajority];
 
     /// The index in [`Self::ALL`].
-    pub(crate) const fn number(self) -> usize {
+    pub(crate) const fn index(self) -> usize {
         self as usize
     }
 
@@ -180,7 +181,7 @@ impl StepDownReason {
 
 /// Counters since the start of the process, and gauges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Metrics {
+pub struct ConsensusMetrics {
     /// How often the log was synced to the disk.
     pub log_syncs: u64,
     /// Proposals that this node applied.
@@ -273,7 +274,7 @@ pub enum ReadError {
 
 /// The failure of a request to a node's `PeerService`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AskError {
+pub enum PeerRequestError {
     #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
     /// The node may or may not have received the request.

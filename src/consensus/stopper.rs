@@ -4,23 +4,23 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::published::Published;
+use super::published::WatchedValue;
 
 /// Holds the first reason why this node must stop. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Stopper(Arc<Inner>);
+pub(crate) struct NodeStopper(Arc<NodeStopperInner>);
 
 #[derive(Debug)]
-struct Inner {
+struct NodeStopperInner {
     /// Why the process must end.
     stopped: watch::Sender<Option<String>>,
     /// Whether the node's owner has requested a shutdown.
-    closing: Published<bool>,
+    closing: WatchedValue<bool>,
 }
 
-impl Stopper {
+impl NodeStopper {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Inner { stopped: watch::Sender::new(None), closing: Published::new(false) }))
+        Self(Arc::new(NodeStopperInner { stopped: watch::Sender::new(None), closing: WatchedValue::new(false) }))
     }
 
     /// Only the first message is kept, because later failures are its consequences.
@@ -52,7 +52,7 @@ impl Stopper {
     }
 
     /// Returns when this node takes no more calls, for whatever reason.
-    pub(crate) async fn ends(&self) {
+    pub(crate) async fn wait(&self) {
         let mut stopped = self.watch();
         tokio::select! {
             biased;

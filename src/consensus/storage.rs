@@ -6,69 +6,70 @@ use std::sync::atomic::AtomicU64;
 
 use anyhow::ensure;
 
-use super::acknowledged::{Acknowledged, Recollections};
-use super::formation::{DataDir, Identity};
-use super::log::{LogOptions, LogStore};
-use super::machine::Machine;
-use super::options::Settings;
-use super::snapshot::{Receiver, Snapshots, recovery};
+use super::acknowledged::{AckPosition, PeerAcks};
+use super::formation::{NodeDataDir, NodeIdentity};
+use super::log::{LogStore, RaftLogOptions};
+use super::machine::ReplicatedMachine;
+use super::options::ConsensusSettings;
+use super::snapshot::{SnapshotReceiver, SnapshotStore, recovery};
 use super::state::StateStore;
-use super::stopper::Stopper;
-use super::tasks::Tasks;
-use super::transport::Sending;
+use super::stopper::NodeStopper;
+use super::tasks::TaskSpawner;
+use super::transport::SnapshotTransfers;
 use ringmaster_platform::fs;
 
 /// The stores of a node.
-pub(crate) struct Storage {
+pub(crate) struct NodeStorage {
     pub log: LogStore,
     pub state: Arc<StateStore>,
-    pub snapshots: Arc<Snapshots>,
-    pub receiver: Arc<Receiver>,
+    pub snapshots: Arc<SnapshotStore>,
+    pub receiver: Arc<SnapshotReceiver>,
     /// The outgoing snapshot transfers.
-    pub sending: Sending,
+    pub transfers: SnapshotTransfers,
     /// The positions that other members have acknowledged to this node.
-    pub recollections: Arc<Recollections>,
+    pub peer_acks: Arc<PeerAcks>,
     /// Proposals that this process applied.
     pub commits: Arc<AtomicU64>,
 }
 
-impl Storage {
+impl NodeStorage {
     /// This node's vote and last entry, for comparison with its acknowledgements.
-    pub(crate) fn held(&self) -> Acknowledged {
-        let held = self.log.held();
+    pub(crate) fn stored_position(&self) -> AckPosition {
+        let stored_position = self.log.stored_position();
         // While a snapshot is being installed, the state may be ahead of the log.
-        Acknowledged { index: held.index.max(self.state.applied().index), ..held }
+        AckPosition { index: stored_position.index.max(self.state.applied().index), ..stored_position }
     }
 }
 
 /// A node's stores, identity and locked data directory.
-pub(crate) struct Opened {
-    pub storage: Storage,
-    pub identity: Identity,
-    pub home: DataDir,
+pub(crate) struct OpenedNodeStorage {
+    pub storage: NodeStorage,
+    pub identity: NodeIdentity,
+    pub data_dir: NodeDataDir,
 }
 
-pub(crate) struct Opening<'a> {
-    pub settings: &'a Settings,
-    pub machine: &'a dyn Machine,
-    pub stopper: Stopper,
+pub(crate) struct NodeStorageOptions<'a> {
+    pub settings: &'a ConsensusSettings,
+    pub machine: &'a dyn ReplicatedMachine,
+    pub stopper: NodeStopper,
     /// Runs the stores' blocking work.
-    pub tasks: Tasks,
+    pub tasks: TaskSpawner,
 }
 
 /// Opens the data directory of a node. Blocks.
 ///
 /// # Errors
 /// When it is in use, of another node, role or cluster, or damaged.
-pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Opened> {
-    let Opening { settings, machine, stopper, tasks } = opening;
-    let data = DataDir::take(data_dir)?;
+pub(crate) fn open(data_dir: &Path, options: NodeStorageOptions<'_>) -> anyhow::Result<OpenedNodeStorage> {
+    let NodeStorageOptions { settings, machine, stopper, tasks } = options;
+    let data = NodeDataDir::acquire(data_dir)?;
     let identity = data.identity(settings.node_id, &settings.cluster_name)?;
-    ensure!(!identity.removed, "{}", identity.farewell());
+    ensure!(!identity.removed, "{}", identity.removal_message());
     let within = |name: &str| -> PathBuf { data.path().join(name) };
     let node_id = settings.node_id.0;
-    let shared =
-        ringmaster_rocks::Shared::with_cache(usize::try_from(settings.tuning.cache_bytes).unwrap_or(usize::MAX));
+    let rocks = ringmaster_rocks::RocksOptionsFactory::with_cache(
+        usize::try_from(settings.tuning.cache_bytes).unwrap_or(usize::MAX),
+    );
     // A file that cannot be examined is not absent; opening the log reports why.
     let has_log = || fs::try_exists(within("raft").join("CURRENT")).unwrap_or(true);
     // The log is created before node.json names a cluster. Without the log, this node has lost its votes and
@@ -81,8 +82,8 @@ pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Open
         within("raft").display()
     );
     let log = LogStore::open(
-        &shared,
-        LogOptions {
+        &rocks,
+        RaftLogOptions {
             dir: within("raft"),
             node_id,
             max_read_bytes: settings.tuning.max_batch_bytes,
@@ -91,17 +92,17 @@ pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Open
             tasks,
         },
     )?;
-    let open_state = || StateStore::open(&shared, within("state"), node_id, machine);
+    let open_state = || StateStore::open(&rocks, within("state"), node_id, machine);
     let (state, snapshots) = recovery::open(
         (&within("state"), &within("snapshots")),
         open_state,
         (log.purged_index(), log.last_index()),
         machine,
     )?;
-    // A crash within the installation of a snapshot, or a power cut that took entries which were applied, leaves a state
-    // that is ahead of the log. The log is purged up to the state then, and followers that lack those entries need a
-    // snapshot that has them. They also need a new one if the last snapshot was lost or replaced by an older one.
-    // openraft would take it too, but only after the purge, when the log no longer backs the unsynced state.
+    // A crash within the installation of a snapshot, or a power cut that took entries which were applied, leaves a
+    // state that is ahead of the log. The log is purged up to the state then, and followers that lack those entries
+    // need a snapshot that has them. They also need a new one if the last snapshot was lost or replaced by an older
+    // one. openraft would take it too, but only after the purge, when the log no longer backs the unsynced state.
     let (applied, covered) =
         (state.applied().index, snapshots.current().and_then(|snapshot| snapshot.meta.last_log_id));
     let covered = covered.map(|id| id.index);
@@ -114,15 +115,15 @@ pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Open
         data.path().display()
     );
     let snapshots = Arc::new(snapshots);
-    let recollections = Arc::new(Recollections::new(log.recollections()?));
-    let storage = Storage {
+    let peer_acks = Arc::new(PeerAcks::new(log.read_peer_acks()?));
+    let storage = NodeStorage {
         log,
-        recollections,
+        peer_acks,
         state: Arc::new(state),
-        receiver: Arc::new(Receiver::new(Arc::clone(&snapshots))),
+        receiver: Arc::new(SnapshotReceiver::new(Arc::clone(&snapshots))),
         snapshots,
-        sending: Sending::default(),
+        transfers: SnapshotTransfers::default(),
         commits: Arc::default(),
     };
-    Ok(Opened { storage, identity, home: data })
+    Ok(OpenedNodeStorage { storage, identity, data_dir: data })
 }

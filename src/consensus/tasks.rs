@@ -6,40 +6,44 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-use super::threads::Threads;
+use super::threads::RaftThreads;
 use ringmaster_platform::{host, task};
 
 /// The reason why a task returned no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Ended {
+pub(crate) enum TaskAbortedError {
     #[error("the node has stopped")]
-    Before,
+    BeforeStart,
     /// The node stopped during the task, or the task panicked.
     #[error("the node stopped during the operation")]
-    Meanwhile,
+    WhileRunning,
 }
 
 /// The runtimes of one node. Cheap to clone. The default runs everything on the caller's runtime.
 #[derive(Clone, Default)]
-pub(crate) struct Tasks(Arc<Inner>);
+pub(crate) struct TaskSpawner(Arc<TaskSpawnerInner>);
 
 #[derive(Default)]
-struct Inner {
-    threads: Option<Threads>,
+struct TaskSpawnerInner {
+    threads: Option<RaftThreads>,
     has_ended: AtomicBool,
 }
 
-impl Tasks {
+impl TaskSpawner {
     /// Starts Raft's threads, except in a simulated process. To be called on the runtime of the layer above.
     ///
     /// # Errors
     /// When the system cannot start a thread.
     pub(crate) fn start() -> anyhow::Result<Self> {
-        let threads = if host::is_simulated() { None } else { Some(Threads::start()?) };
-        Ok(Self(Arc::new(Inner { threads, has_ended: AtomicBool::new(false) })))
+        let threads = if host::is_simulated() { None } else { Some(RaftThreads::start()?) };
+        Ok(Self(Arc::new(TaskSpawnerInner { threads, has_ended: AtomicBool::new(false) })))
     }
 
-    fn spawn_on<T: Send + 'static>(&self, runtime: fn(&Threads) -> &Handle, work: task::BoxedTask<T>) -> JoinHandle<T> {
+    fn spawn_on<T: Send + 'static>(
+        &self,
+        runtime: fn(&RaftThreads) -> &Handle,
+        work: task::BoxedTask<T>,
+    ) -> JoinHandle<T> {
         match &self.0.threads {
             Some(threads) => runtime(threads).spawn(work),
             None => task::spawn(work),
@@ -48,7 +52,7 @@ impl Tasks {
 
     fn spawn_blocking_on<T: Send + 'static>(
         &self,
-        runtime: fn(&Threads) -> &Handle,
+        runtime: fn(&RaftThreads) -> &Handle,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> task::BlockingTask<T> {
         task::spawn_blocking_on(self.0.threads.as_ref().map(runtime), work)
@@ -71,11 +75,11 @@ impl Tasks {
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
-    ) -> Result<T, Ended> {
+    ) -> Result<T, TaskAbortedError> {
         if self.0.has_ended.load(Ordering::Acquire) {
-            return Err(Ended::Before);
+            return Err(TaskAbortedError::BeforeStart);
         }
-        self.spawn_on(|threads| &threads.raft, Box::pin(task)).await.map_err(|_| Ended::Meanwhile)
+        self.spawn_on(|threads| &threads.raft, Box::pin(task)).await.map_err(|_| TaskAbortedError::WhileRunning)
     }
 
     /// As [`Self::run`], for a task of the layer above. It may take long without delaying Raft.
@@ -85,8 +89,8 @@ impl Tasks {
     pub(crate) async fn serve<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
-    ) -> Result<T, Ended> {
-        self.spawn_on(|threads| &threads.service, Box::pin(task)).await.map_err(|_| Ended::Meanwhile)
+    ) -> Result<T, TaskAbortedError> {
+        self.spawn_on(|threads| &threads.service, Box::pin(task)).await.map_err(|_| TaskAbortedError::WhileRunning)
     }
 
     /// Runs Raft's blocking work and returns its result. The work continues if the caller gives up.
@@ -96,8 +100,8 @@ impl Tasks {
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Ended> {
-        self.spawn_blocking_on(|threads| &threads.raft, work).await.map_err(|_| Ended::Meanwhile)
+    ) -> Result<T, TaskAbortedError> {
+        self.spawn_blocking_on(|threads| &threads.raft, work).await.map_err(|_| TaskAbortedError::WhileRunning)
     }
 
     /// Starts blocking work of the layer above, on a pool that Raft does not use.
@@ -109,6 +113,6 @@ impl Tasks {
     /// they end with the process instead.
     pub(crate) fn end(&self) {
         self.0.has_ended.store(true, Ordering::Release);
-        self.0.threads.iter().for_each(Threads::end);
+        self.0.threads.iter().for_each(RaftThreads::end);
     }
 }

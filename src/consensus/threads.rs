@@ -15,14 +15,14 @@ const END_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// Raft has only one thread, because an entry passes through half a dozen tasks in sequence, and two threads would wake
 /// each other at every step. No Raft task may therefore run for more than a few milliseconds without yielding.
-pub(crate) struct Threads {
+pub(crate) struct RaftThreads {
     runtimes: Mutex<Option<[Runtime; 2]>>,
     pub raft: Handle,
     pub watchdog: Handle,
     pub service: Handle,
 }
 
-impl Threads {
+impl RaftThreads {
     pub(crate) fn start() -> anyhow::Result<Self> {
         let start = |name| {
             Builder::new_multi_thread()
@@ -52,7 +52,7 @@ impl Threads {
     }
 }
 
-impl Drop for Threads {
+impl Drop for RaftThreads {
     fn drop(&mut self) {
         self.end();
     }

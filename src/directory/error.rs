@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ringmaster_consensus::{AskError, ProposeError, ReadError};
+use ringmaster_consensus::{PeerRequestError, ProposeError, ReadError};
 use ringmaster_domain::{Outcome, PathError, Rejection, RejectionKind};
 use ringmaster_protocol::problem::Code;
 
@@ -18,14 +18,14 @@ pub struct ApiError {
     pub detail: String,
     pub cause: Option<String>,
     /// When to try again, where that is not soon or the code does not imply a retry.
-    pub after: Option<Duration>,
+    pub retry_after: Option<Duration>,
 }
 
 pub type ApiResult<T> = Result<T, ApiError>;
 
 impl ApiError {
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
-        Self { code, detail: detail.into(), cause: None, after: None }
+        Self { code, detail: detail.into(), cause: None, retry_after: None }
     }
 
     pub fn invalid(detail: impl Into<String>) -> Self {
@@ -34,7 +34,7 @@ impl ApiError {
 
     /// A body that was interrupted or has stalled. `Retry-After` tells a client that the request itself may be valid.
     pub fn incomplete_body(detail: impl Into<String>) -> Self {
-        Self::invalid(detail).after(Duration::ZERO)
+        Self::invalid(detail).retry_after(Duration::ZERO)
     }
 
     pub fn internal(cause: impl ToString) -> Self {
@@ -92,8 +92,8 @@ impl ApiError {
     }
 
     /// Sets the delay after which the client should retry.
-    pub(crate) fn after(mut self, wait: Duration) -> Self {
-        self.after = Some(wait);
+    pub(crate) fn retry_after(mut self, wait: Duration) -> Self {
+        self.retry_after = Some(wait);
         self
     }
 
@@ -168,8 +168,8 @@ impl From<ReadError> for ApiError {
     }
 }
 
-impl From<AskError> for ApiError {
-    fn from(error: AskError) -> Self {
+impl From<PeerRequestError> for ApiError {
+    fn from(error: PeerRequestError) -> Self {
         Self::no_leader().because(error)
     }
 }

@@ -1,7 +1,7 @@
 //! Wakes the long polls and webhook deliveries that wait for a change feed to grow, and bounds the long polls.
 //!
-//! One task reads the ends of the watched feeds from the local state, so the cost depends neither on the number of waiters
-//! nor on the rate of writes. It sleeps while nobody waits.
+//! One task reads the ends of the watched feeds from the local state, so the cost depends neither on the number of
+//! waiters nor on the rate of writes. It sleeps while nobody waits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{ApiError, ApiResult};
-use ringmaster_consensus::Handle;
+use ringmaster_consensus::ConsensusHandle;
 use ringmaster_domain::{AccessKey, Fault, UserId, query};
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Gauge, Metrics};
@@ -24,8 +24,8 @@ const TICK: Duration = Duration::from_millis(20);
 const IDLE_TICK: Duration = Duration::from_millis(250);
 /// Limits on long polls at one node. A single access key, such as a link's, cannot use up its user's allowance.
 const MAX_POLLS: usize = 4096;
-const MAX_POLLS_OF_USER: usize = 256;
-const MAX_POLLS_OF_KEY: usize = 128;
+const MAX_POLLS_PER_USER: usize = 256;
+const MAX_POLLS_PER_KEY: usize = 128;
 
 type Poller = (UserId, Option<AccessKey>);
 
@@ -65,11 +65,11 @@ impl FeedWatch {
             let detail = "too many requests are waiting for changes at this node: use another node, or omit `wait`";
             return Err(ApiError::new(Code::Overloaded, detail));
         }
-        let own = polls.range((user, None)..).take_while(|((of, _), _)| *of == user).map(|(_, count)| count);
-        let of_key = key.and_then(|_| polls.get(&(user, key))).copied().unwrap_or(0);
-        if own.sum::<usize>() >= MAX_POLLS_OF_USER || of_key >= MAX_POLLS_OF_KEY {
+        let user_polls = polls.range((user, None)..).take_while(|((of, _), _)| *of == user).map(|(_, count)| count);
+        let key_polls = key.and_then(|_| polls.get(&(user, key))).copied().unwrap_or(0);
+        if user_polls.sum::<usize>() >= MAX_POLLS_PER_USER || key_polls >= MAX_POLLS_PER_KEY {
             let detail = format!(
-                "at most {MAX_POLLS_OF_USER} requests per user and {MAX_POLLS_OF_KEY} per access key can wait for \
+                "at most {MAX_POLLS_PER_USER} requests per user and {MAX_POLLS_PER_KEY} per access key can wait for \
                  changes at one node: use another node, or omit `wait`"
             );
             return Err(ApiError::new(Code::TooManyRequests, detail));
@@ -90,7 +90,7 @@ impl FeedWatch {
     }
 
     /// Runs until it is aborted.
-    pub(crate) async fn run(self: Arc<Self>, handle: Handle) {
+    pub(crate) async fn run(self: Arc<Self>, handle: ConsensusHandle) {
         let (mut seen, mut read_at) = ((0, Vec::new()), Instant::now());
         loop {
             tokio::time::sleep(TICK).await;
@@ -133,9 +133,9 @@ mod tests {
         let feeds = FeedWatch::new(&Metrics::new());
         let fill = |user, key| std::iter::from_fn(|| feeds.begin_poll(UserId(user), key).ok()).collect::<Vec<_>>();
         let (by_key, by_login) = (fill(1, Some(AccessKey(1))), fill(1, None));
-        assert_eq!((by_key.len(), by_login.len()), (MAX_POLLS_OF_KEY, MAX_POLLS_OF_USER - MAX_POLLS_OF_KEY));
+        assert_eq!((by_key.len(), by_login.len()), (MAX_POLLS_PER_KEY, MAX_POLLS_PER_USER - MAX_POLLS_PER_KEY));
         let others: Vec<_> = (2..100).flat_map(|user| fill(user, None)).collect();
-        assert_eq!(others.len(), MAX_POLLS - MAX_POLLS_OF_USER);
+        assert_eq!(others.len(), MAX_POLLS - MAX_POLLS_PER_USER);
         drop((by_key, by_login, others));
         assert_eq!((feeds.polls.lock().len(), feeds.total.get()), (0, 0));
     }

@@ -9,7 +9,7 @@ use ringmaster_types::{rare_paths, simulated_bugs};
 
 rare_paths! {
     /// See also those of the state machine, in `ringmaster_domain::simulation`.
-    pub enum RarePath {
+    pub enum DirectoryRarePath {
         ReadFailedOver = "read failed over to another copy",
         ReadFromCache = "read from the node's cache",
         EarlyReadDiscarded = "bytes opened early were outdated",
@@ -35,7 +35,7 @@ rare_paths! {
 
 simulated_bugs! {
     /// Each removes one protection that the product once lacked.
-    pub enum Bug {
+    pub enum DirectoryBug {
         /// The leader erases copies by its own state, without asking a quorum.
         NoErasureQuorum = "no_erasure_quorum",
         /// The log positions that file servers report are ignored, so a rolled-back directory goes unnoticed.

@@ -1,9 +1,9 @@
 //! A directory node above consensus: the operations behind every API, the data path between users and file servers, and
 //! the leader's background jobs.
 //!
-//! This crate knows no user-facing protocol; HTTP, S3 and WebDAV are in `ringmaster-api`. The replicated state is the only
-//! source of truth and changes only through proposals. Whatever a node keeps in memory (heartbeats, uploads in flight) may
-//! be lost at any time, at no cost except balance.
+//! This crate knows no user-facing protocol; HTTP, S3 and WebDAV are in `ringmaster-api`. The replicated state is the
+//! only source of truth and changes only through proposals. Whatever a node keeps in memory (heartbeats, uploads in
+//! flight) may be lost at any time, at no cost except balance.
 //!
 //! Start with [`start`], then [`service`].
 //!
@@ -50,37 +50,39 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use health::clocks::Clocks;
-use health::monitor::{HealthMonitor, Prober, ServerWatch};
+use health::clocks::PeerClocks;
+use health::monitor::{FileServerProber, HealthMonitor, ServerWatch};
 use health::server_list::ServerListCache;
 use membership::MembersPort;
-use membership::peer_router::{PeerCalls, PeerRouter};
-use metrics::endpoint::Watch;
-use node::{App, Counters, Node, Settings};
-use placement::allocator::Allocator;
-use repair::progress::Progress;
-use repair::suspects::Suspects;
+use membership::peer_router::{PeerRouter, PeerRouterService};
+use metrics::endpoint::MetricsEndpoint;
+use node::{DirectoryCounters, DirectoryNode, DirectorySettings, SharedNode};
+use placement::allocator::PlacementAllocator;
+use repair::progress::RepairProgress;
+use repair::suspects::SuspectCopies;
 use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_config::DirectoryConfig;
-use ringmaster_consensus::{Handle, KeepLog, Tuning};
-use ringmaster_listener::monitoring::Monitoring;
-use ringmaster_listener::{Gate, Limits, Proxies, Purpose, Socket, Tls};
+use ringmaster_consensus::{ConsensusHandle, ConsensusTuning, LogRetention};
+use ringmaster_listener::monitoring::MonitoringListener;
+use ringmaster_listener::{
+    ConnectionLimiter, ListenSocket, ListenerLimits, ListenerPurpose, ListenerTls, TrustedProxies,
+};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::task;
-use ringmaster_protocol::generation::Stamp;
+use ringmaster_protocol::generation::GenerationStamp;
 use ringmaster_telemetry::Metrics;
-pub use security::reload::Reload;
-use security::secrets::Secrets;
+pub use security::reload::ReloadHandle;
+use security::secrets::ClusterSecrets;
 use security::users_certificate::UsersCertificate;
-use service::logins::Touches;
-use service::logins::guesses::Guesses;
+use service::logins::RecentTouches;
+use service::logins::guesses::LoginThrottle;
 use service::logins::oidc::OidcLogins;
-use service::logins::passwords::Passwords;
-use service::logins::secret_guesses::SecretGuesses;
-use service::logins::signups::Signups;
-use service::request_budget::Budget;
-use service::shedding::Shedding;
-use transfer::active_reads::Reads;
+use service::logins::passwords::PasswordHashPool;
+use service::logins::secret_guesses::SecretKeyThrottle;
+use service::logins::signups::SignupThrottle;
+use service::request_budget::RequestMemoryBudget;
+use service::shedding::LoadShedder;
+use transfer::active_reads::ActiveReads;
 use transfer::cache::BlobCache;
 
 /// How long a stopping node waits for transfers in flight.
@@ -96,56 +98,56 @@ const BACKLOG: u32 = 1024;
 /// The startup options of a directory node. The caller binds the sockets, so that a port in use is reported before the
 /// disk is touched. The client socket must not be listening yet.
 #[derive(Debug)]
-pub struct Options {
+pub struct DirectoryOptions {
     pub config: DirectoryConfig,
     pub clock: SharedClock,
     pub socket: tokio::net::TcpSocket,
     /// The socket of the S3 API.
     pub s3: Option<tokio::net::TcpSocket>,
     pub peer_listener: std::net::TcpListener,
-    pub monitoring: Monitoring,
-    pub doors: Routers,
+    pub monitoring: MonitoringListener,
+    pub doors: ApiRouters,
 }
 
 /// Constructors of the routers that serve a node's ports.
-pub struct Routers {
+pub struct ApiRouters {
     #[doc(hidden)]
-    pub users: fn(App) -> Router,
+    pub users: fn(SharedNode) -> Router,
     /// Serves `s3.listen`.
     #[doc(hidden)]
-    pub s3: fn(App, ringmaster_config::S3) -> Router,
+    pub s3: fn(SharedNode, ringmaster_config::S3Section) -> Router,
     /// Serves the requests at `node.peer_listen` that consensus does not handle.
     #[doc(hidden)]
-    pub members: fn(App) -> Router,
+    pub members: fn(SharedNode) -> Router,
 }
 
-impl std::fmt::Debug for Routers {
+impl std::fmt::Debug for ApiRouters {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Doors")
     }
 }
 
 /// A running directory node.
-pub struct Directory {
-    handle: Handle,
-    node: App,
+pub struct DirectoryServer {
+    handle: ConsensusHandle,
+    node: SharedNode,
     address: SocketAddr,
     close: CancellationToken,
     /// The listener task of each client port.
     servers: Vec<JoinHandle<()>>,
     /// The loops that run for the lifetime of the node.
     loops: Vec<JoinHandle<()>>,
-    switchboard: Arc<PeerRouter>,
-    monitoring: Option<Watch>,
+    peer_router: Arc<PeerRouter>,
+    monitoring: Option<MetricsEndpoint>,
     users_certificate: Option<UsersCertificate>,
 }
 
 /// The ports of a node, real or simulated.
-struct Ports {
+struct NodePorts {
     users: ClosedPort,
     s3: Option<ClosedPort>,
-    peers: Socket,
-    monitoring: Option<Monitoring>,
+    peers: ListenSocket,
+    monitoring: Option<MonitoringListener>,
 }
 
 /// A port for clients, which refuses connections until the node can serve.
@@ -155,10 +157,10 @@ enum ClosedPort {
 }
 
 impl ClosedPort {
-    fn listen(self) -> std::io::Result<Socket> {
+    fn listen(self) -> std::io::Result<ListenSocket> {
         match self {
-            Self::Tcp(socket) => socket.listen(BACKLOG).map(Socket::from),
-            Self::Simulated(port) => Socket::simulated(port),
+            Self::Tcp(socket) => socket.listen(BACKLOG).map(ListenSocket::from),
+            Self::Simulated(port) => ListenSocket::simulated(port),
         }
     }
 }
@@ -167,12 +169,12 @@ impl ClosedPort {
 ///
 /// # Errors
 /// When the data directory is in use, damaged, or of another node, cluster or role. The message says what to do.
-pub async fn start(options: Options) -> anyhow::Result<Directory> {
-    let Options { config, clock, socket, s3, peer_listener, monitoring, doors } = options;
-    let ports = Ports {
+pub async fn start(options: DirectoryOptions) -> anyhow::Result<DirectoryServer> {
+    let DirectoryOptions { config, clock, socket, s3, peer_listener, monitoring, doors } = options;
+    let ports = NodePorts {
         users: ClosedPort::Tcp(socket),
         s3: s3.map(ClosedPort::Tcp),
-        peers: Socket::from_std(peer_listener).context("cannot listen")?,
+        peers: ListenSocket::from_std(peer_listener).context("cannot listen")?,
         monitoring: Some(monitoring),
     };
     start_on(ports, config, clock, doors).await
@@ -181,45 +183,52 @@ pub async fn start(options: Options) -> anyhow::Result<Directory> {
 /// Boxed, because every crate that awaits an `async fn` compiles its body.
 #[inline(never)]
 fn start_on(
-    ports: Ports,
+    ports: NodePorts,
     config: DirectoryConfig,
     clock: SharedClock,
-    routers: Routers,
-) -> BoxFuture<'static, anyhow::Result<Directory>> {
+    routers: ApiRouters,
+) -> BoxFuture<'static, anyhow::Result<DirectoryServer>> {
     Box::pin(launch(ports, config, clock, routers))
 }
 
 async fn launch(
-    ports: Ports,
+    ports: NodePorts,
     config: DirectoryConfig,
     clock: SharedClock,
-    routers: Routers,
-) -> anyhow::Result<Directory> {
+    routers: ApiRouters,
+) -> anyhow::Result<DirectoryServer> {
     let servers = Arc::new(ServerWatch::new(config.detection.heartbeat));
-    let secrets = Arc::new(Secrets::open(&config.cluster.secret_file, config.node.node_id(), clock.clone())?);
-    let lookout = Arc::new(HealthMonitor::new(servers.clone(), Prober::new(secrets.credentials.clone())));
-    let allocator = Arc::new(Allocator::new(servers.clone(), config.placement.by, clock.clone()));
+    let secrets = Arc::new(ClusterSecrets::open(&config.cluster.secret_file, config.node.node_id(), clock.clone())?);
+    let health_monitor =
+        Arc::new(HealthMonitor::new(servers.clone(), FileServerProber::new(secrets.credentials.clone())));
+    let allocator = Arc::new(PlacementAllocator::new(servers.clone(), config.placement.by, clock.clone()));
     let metrics = Metrics::new();
     let users_certificate = config.tls().map(|(certificate, key)| {
         UsersCertificate::start(certificate.to_owned(), key.to_owned(), clock.clone(), &metrics)
     });
     let users_certificate = users_certificate.transpose()?;
-    let tls = users_certificate.as_ref().map(|certificate| Tls::users(certificate.handshake()));
+    let tls = users_certificate.as_ref().map(|certificate| ListenerTls::users(certificate.handshake()));
     let webhooks = notifications::webhooks::Webhooks::new(&config.s3.webhooks, &metrics)?;
-    let progress = Arc::new(Progress::new(&metrics));
-    let reads = Reads::default();
-    let told = (progress.clone(), reads.clone());
-    let switchboard = PeerRouter::new(allocator.clone(), lookout.clone(), told, (clock.clone(), secrets.clone()));
-    let switchboard = Arc::new(switchboard);
+    let progress = Arc::new(RepairProgress::new(&metrics));
+    let reads = ActiveReads::default();
+    let activity = (progress.clone(), reads.clone());
+    let peer_router =
+        PeerRouter::new(allocator.clone(), health_monitor.clone(), activity, (clock.clone(), secrets.clone()));
+    let peer_router = Arc::new(peer_router);
     let connections = metrics::endpoint::connection_counts(&metrics);
     // The configured connection limits apply only to users; peers get the defaults.
-    let peers = Gate::new("peers", Limits::default(), connections.clone());
-    let proxies = Proxies::new(&config.trusted_proxies);
-    let gate = Gate::behind(proxies, "users", Limits::new(Purpose::Users, &config.connections), connections.clone());
+    let peers = ConnectionLimiter::new("peers", ListenerLimits::default(), connections.clone());
+    let proxies = TrustedProxies::new(&config.trusted_proxies);
+    let gate = ConnectionLimiter::behind(
+        proxies,
+        "users",
+        ListenerLimits::new(ListenerPurpose::Users, &config.connections),
+        connections.clone(),
+    );
     let members = Arc::new(MembersPort::new());
     let consensus = consensus_setup(&config, &secrets, (&clock, members.clone()), ports.peers, peers);
-    let handle = Handle::start_on(consensus, Arc::new(PeerCalls(switchboard.clone()))).await?;
-    switchboard.open(handle.clone());
+    let handle = ConsensusHandle::start_on(consensus, Arc::new(PeerRouterService(peer_router.clone()))).await?;
+    peer_router.open(handle.clone());
 
     metrics::consensus::observe(&metrics, &handle);
     metrics::gauges::observe_replicas(&metrics, &handle);
@@ -229,50 +238,50 @@ async fn launch(
     };
     let signer = {
         let secrets = secrets.clone();
-        Arc::new(move || secrets.capabilities())
+        Arc::new(move || secrets.capability_key())
     };
     let blobs = HttpBlobs::new(secrets.credentials.clone(), Some(signer), cluster_id, clock.clone());
     let known = handle.known_cluster();
-    lookout.prober.speak_for(known.clone(), config.node.peer_advertise().as_str().to_owned());
-    let blobs = blobs.with_generation(move || Stamp::new(known.get(), known.generation()));
-    let node = Arc::new(Node {
+    health_monitor.prober.set_origin(known.clone(), config.node.peer_advertise().as_str().to_owned());
+    let blobs = blobs.with_generation(move || GenerationStamp::new(known.get(), known.generation()));
+    let node = Arc::new(DirectoryNode {
         allocator,
         node_id: config.node.node_id(),
         repair_blobs: Arc::new(blobs.in_background()),
         last_copy_blobs: Arc::new(blobs.for_last_copies()),
         blobs: Arc::new(blobs),
-        blob_ids: transfer::blob_ids::BlobIds::default(),
-        by_issuer: OidcLogins::new(&config, clock.clone())?,
+        blob_ids: transfer::blob_ids::BlobIdGenerator::default(),
+        oidc: OidcLogins::new(&config, clock.clone())?,
         secrets,
         clock,
-        settings: Settings::of(&config),
+        settings: DirectorySettings::of(&config),
         cors_origins: config.s3.cors_origins.clone(),
         public_url: config.http.public_url.clone(),
         s3_url: config.s3_url(),
         serves_tls: tls.is_some(),
         servers,
-        lookout: lookout.clone(),
-        kept_blobs: Arc::new(BlobCache::new(config.storage.file_cache, &metrics)),
-        joining: tokio::sync::Semaphore::new(node::MOST_JOINING),
+        health_monitor: health_monitor.clone(),
+        blob_cache: Arc::new(BlobCache::new(config.storage.file_cache, &metrics)),
+        joining: tokio::sync::Semaphore::new(node::MAX_CONCURRENT_JOINS),
         open_signups_paused: false.into(),
         being_set_up: false.into(),
-        counters: Counters::new(&metrics),
+        counters: DirectoryCounters::new(&metrics),
         progress,
         measurement: watch::Sender::new(None),
         latest_servers: ServerListCache::default(),
         reads,
-        doubts: Suspects::new(),
+        suspect_copies: SuspectCopies::new(),
         recent_blockers: parking_lot::Mutex::default(),
-        continuity: repair::continuity::Continuity::default(),
-        adoptions: Arc::new(tokio::sync::Semaphore::new(repair::adoption::AT_ONCE)),
-        clocks: Clocks::default(),
-        passwords: Passwords::start(&metrics)?,
-        secret_guesses: SecretGuesses::new(config.logins.address_failures),
-        guesses: Guesses::new(config.logins.clone(), &metrics),
-        signups: Signups::new(config.logins.address_signups),
-        touches: Touches::default(),
-        unfinished: Budget::new(config.connections.unfinished, &metrics),
-        shedding: Shedding::new(&config.shedding, &metrics),
+        continuity: repair::continuity::UptimeTracker::default(),
+        adoptions: Arc::new(tokio::sync::Semaphore::new(repair::adoption::MAX_CONCURRENT_ADOPTIONS)),
+        clocks: PeerClocks::default(),
+        passwords: PasswordHashPool::start(&metrics)?,
+        secret_throttle: SecretKeyThrottle::new(config.logins.address_failures),
+        login_throttle: LoginThrottle::new(config.logins.clone(), &metrics),
+        signups: SignupThrottle::new(config.logins.address_signups),
+        touches: RecentTouches::default(),
+        request_budget: RequestMemoryBudget::new(config.connections.unfinished, &metrics),
+        shedding: LoadShedder::new(&config.shedding, &metrics),
         feeds: Arc::new(feed_watch::FeedWatch::new(&metrics)),
         webhooks,
         metrics,
@@ -282,10 +291,10 @@ async fn launch(
     });
 
     members.open((routers.members)(node.clone()));
-    let monitoring = ports.monitoring.map(|monitoring| Watch::start(monitoring, connections, &node));
-    tokio::join!(caught_up(&handle), membership::generation::compare(&node));
-    health::timekeeping::first(&node).await;
-    security::rotation::first(&node).await;
+    let monitoring = ports.monitoring.map(|monitoring| MetricsEndpoint::start(monitoring, connections, &node));
+    tokio::join!(wait_for_catch_up(&handle), membership::generation::compare(&node));
+    health::timekeeping::sync_at_startup(&node).await;
+    security::rotation::load_at_startup(&node).await;
     repair::rewind::check_at_startup(&node).await;
     let (mut servers, close) = (Vec::new(), CancellationToken::new());
     let mut open = |port: ClosedPort, router: Router| -> anyhow::Result<SocketAddr> {
@@ -303,33 +312,46 @@ async fn launch(
         tracing::info!(%address, "S3 API is listening");
     }
     tracing::info!(node_id = %node.node_id, %address, "directory node is listening");
-    let loops = start_loops(&node, lookout);
-    Ok(Directory { handle, node, address, close, servers, loops, switchboard, monitoring, users_certificate })
+    let loops = start_loops(&node, health_monitor);
+    Ok(DirectoryServer { handle, node, address, close, servers, loops, peer_router, monitoring, users_certificate })
 }
 
-fn start_loops(node: &App, lookout: Arc<HealthMonitor>) -> Vec<JoinHandle<()>> {
+fn start_loops(node: &SharedNode, health_monitor: Arc<HealthMonitor>) -> Vec<JoinHandle<()>> {
     vec![
-        task::spawn(vital("the leader loop", node.clone(), repair::leader::run(node.clone()))),
-        task::spawn(vital("the expiry task", node.clone(), repair::expiry::run(node.clone()))),
-        task::spawn(vital("the lifecycle task", node.clone(), repair::lifecycle::run(node.clone()))),
-        task::spawn(vital("the failure detector", node.clone(), health::detection::run(node.clone(), lookout))),
-        task::spawn(vital("the redundancy audit", node.clone(), health::audit::run(node.clone()))),
-        task::spawn(vital("the clock synchronization task", node.clone(), health::timekeeping::run(node.clone()))),
-        task::spawn(vital("the secret rotation task", node.clone(), security::rotation::run(node.clone()))),
-        task::spawn(vital("the change feed watcher", node.clone(), node.feeds.clone().run(node.handle().clone()))),
-        task::spawn(vital("the notification task", node.clone(), notifications::leader::run(node.clone()))),
-        task::spawn(security::setup_code::tell(node.clone())),
+        task::spawn(run_critical("the leader loop", node.clone(), repair::leader::run(node.clone()))),
+        task::spawn(run_critical("the expiry task", node.clone(), repair::expiry::run(node.clone()))),
+        task::spawn(run_critical("the lifecycle task", node.clone(), repair::lifecycle::run(node.clone()))),
+        task::spawn(run_critical(
+            "the failure detector",
+            node.clone(),
+            health::detection::run(node.clone(), health_monitor),
+        )),
+        task::spawn(run_critical("the redundancy audit", node.clone(), health::audit::run(node.clone()))),
+        task::spawn(run_critical(
+            "the clock synchronization task",
+            node.clone(),
+            health::timekeeping::run(node.clone()),
+        )),
+        task::spawn(run_critical("the secret rotation task", node.clone(), security::rotation::run(node.clone()))),
+        task::spawn(run_critical(
+            "the change feed watcher",
+            node.clone(),
+            node.feeds.clone().run(node.handle().clone()),
+        )),
+        task::spawn(run_critical("the notification task", node.clone(), notifications::leader::run(node.clone()))),
+        task::spawn(security::setup_code::log_if_needed(node.clone())),
         task::spawn(security::audit_head::run(node.clone())),
         task::spawn(membership::generation::watch(node.clone())),
     ]
 }
 
 /// Waits until a node of a cluster that has formed before can serve, or for `CATCH_UP_LIMIT`.
-async fn caught_up(handle: &Handle) {
+async fn wait_for_catch_up(handle: &ConsensusHandle) {
     let stopped = handle.stopped();
-    let waits = || handle.status().cluster_id.is_some() && !handle.status().ready && stopped.borrow().is_none();
+    let is_catching_up =
+        || handle.status().cluster_id.is_some() && !handle.status().ready && stopped.borrow().is_none();
     let wait = async {
-        while waits() {
+        while is_catching_up() {
             tokio::time::sleep(CATCH_UP_POLL).await;
         }
     };
@@ -337,21 +359,21 @@ async fn caught_up(handle: &Handle) {
     let _ = tokio::time::timeout(CATCH_UP_LIMIT, wait).await;
 }
 
-impl Directory {
+impl DirectoryServer {
     /// The address of the users' port.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// The node's consensus handle.
-    pub fn handle(&self) -> &Handle {
+    pub fn handle(&self) -> &ConsensusHandle {
         &self.handle
     }
 
     /// Returns a handle that reloads the cluster secret and the user-facing certificate immediately.
-    pub fn reload(&self) -> Reload {
+    pub fn reload(&self) -> ReloadHandle {
         let certificate = self.users_certificate.as_ref().map(UsersCertificate::reload);
-        Reload { secrets: self.node.secrets.clone(), certificate }
+        ReloadHandle { secrets: self.node.secrets.clone(), certificate }
     }
 
     /// Receives the reason if the node has to stop on its own.
@@ -373,7 +395,7 @@ impl Directory {
             }
         }
         self.loops.iter().for_each(JoinHandle::abort);
-        self.switchboard.close();
+        self.peer_router.close();
         self.handle.shutdown().await;
         drop(self.monitoring);
     }
@@ -381,7 +403,7 @@ impl Directory {
     /// Ends all tasks at once, as a crash would: for tests.
     pub async fn abort(self) {
         self.servers.iter().chain(&self.loops).for_each(JoinHandle::abort);
-        self.switchboard.close();
+        self.peer_router.close();
         drop(self.monitoring);
         self.handle.shutdown().await;
     }
@@ -389,9 +411,9 @@ impl Directory {
 
 /// Runs a loop that a leader cannot work without. If the loop returns or panics, the node stops so that another node
 /// takes over. During shutdown the loop may return early, because transfers in flight still need the node.
-async fn vital(name: &'static str, node: App, run: impl Future<Output = ()> + Send + 'static) {
-    struct Ends(&'static str, App, bool);
-    impl Drop for Ends {
+async fn run_critical(name: &'static str, node: SharedNode, run: impl Future<Output = ()> + Send + 'static) {
+    struct StopNodeGuard(&'static str, SharedNode, bool);
+    impl Drop for StopNodeGuard {
         fn drop(&mut self) {
             // A loop that is aborted at shutdown is dropped with the flag unset.
             if self.2 || std::thread::panicking() {
@@ -401,24 +423,24 @@ async fn vital(name: &'static str, node: App, run: impl Future<Output = ()> + Se
             }
         }
     }
-    let mut ends = Ends(name, node, false);
+    let mut guard = StopNodeGuard(name, node, false);
     run.await;
-    ends.2 = !ends.1.is_stopping();
+    guard.2 = !guard.1.is_stopping();
 }
 
 fn consensus_setup(
     config: &DirectoryConfig,
-    secrets: &Secrets,
+    secrets: &ClusterSecrets,
     (clock, others): (&SharedClock, Arc<MembersPort>),
-    peer_listener: Socket,
-    gate: Gate,
-) -> ringmaster_consensus::Setup {
-    let member = |member: &ringmaster_config::Member| ringmaster_consensus::Member {
+    peer_listener: ListenSocket,
+    gate: ConnectionLimiter,
+) -> ringmaster_consensus::ConsensusSetup {
+    let member = |member: &ringmaster_config::InitialMember| ringmaster_consensus::ClusterMember {
         id: ringmaster_domain::NodeId(member.id),
         url: member.url.as_str().to_owned(),
         peer: member.peer.as_str().to_owned(),
     };
-    ringmaster_consensus::Setup {
+    ringmaster_consensus::ConsensusSetup {
         node_id: config.node.node_id(),
         data_dir: config.node.data_dir.clone(),
         peer_listener,
@@ -431,19 +453,19 @@ fn consensus_setup(
         others: Some(others),
         policy: config.bootstrap_policy(),
         clock: clock.clone(),
-        tuning: Tuning {
+        tuning: ConsensusTuning {
             heartbeat: config.raft.heartbeat,
             election_min: config.raft.election_min,
             election_max: config.raft.election_max,
             snapshot_after: config.raft.snapshot_after,
             snapshot_after_bytes: config.raft.snapshot_after_bytes,
-            keep_log: KeepLog { bytes: config.raft.keep_log, time: config.raft.keep_log_for },
+            keep_log: LogRetention { bytes: config.raft.keep_log, time: config.raft.keep_log_for },
             snapshot_chunk_bytes: usize::try_from(config.raft.snapshot_piece).unwrap_or(usize::MAX),
             cache_bytes: config.storage.cache,
             disk_reserve: config.storage.reserve,
             gate,
             sync_delay: Some(config.raft.sync_delay).filter(|delay| !delay.is_zero()),
-            ..Tuning::default()
+            ..ConsensusTuning::default()
         },
     }
 }

@@ -11,33 +11,33 @@ use tokio::time::Instant;
 
 use super::error::ApiResult;
 use super::feed_watch::FeedWatch;
-use super::health::clocks::Clocks;
+use super::health::clocks::PeerClocks;
 use super::health::monitor::{HealthMonitor, ServerWatch};
 use super::health::server_list::ServerListCache;
-use super::metrics::gauges::{HealthGauges, MaintenanceGauges, RefusalGauges, StepDowns};
-use super::metrics::requests::{Asked, RequestMetrics};
+use super::metrics::gauges::{HealthGauges, MaintenanceGauges, StepDownCounters, WriteErrorGauges};
+use super::metrics::requests::{RequestLabels, RequestMetrics};
 use super::notifications::webhooks::Webhooks;
-use super::placement::allocator::Allocator;
-use super::repair::continuity::Continuity;
-use super::repair::progress::Progress;
-use super::repair::suspects::Suspects;
-use super::security::secrets::Secrets;
-use super::service::logins::Touches;
-use super::service::logins::guesses::Guesses;
+use super::placement::allocator::PlacementAllocator;
+use super::repair::continuity::UptimeTracker;
+use super::repair::progress::RepairProgress;
+use super::repair::suspects::SuspectCopies;
+use super::security::secrets::ClusterSecrets;
+use super::service::logins::RecentTouches;
+use super::service::logins::guesses::LoginThrottle;
 use super::service::logins::oidc::OidcLogins;
-use super::service::logins::passwords::Passwords;
-use super::service::logins::secret_guesses::SecretGuesses;
-use super::service::logins::signups::Signups;
-use super::service::request_budget::Budget;
-use super::service::shedding::Shedding;
-use super::transfer::active_reads::Reads;
-use super::transfer::blob_ids::BlobIds;
+use super::service::logins::passwords::PasswordHashPool;
+use super::service::logins::secret_guesses::SecretKeyThrottle;
+use super::service::logins::signups::SignupThrottle;
+use super::service::request_budget::RequestMemoryBudget;
+use super::service::shedding::LoadShedder;
+use super::transfer::active_reads::ActiveReads;
+use super::transfer::blob_ids::BlobIdGenerator;
 use super::transfer::cache::BlobCache;
-use ringmaster_client::blobs::Blobs;
+use ringmaster_client::blobs::BlobClient;
 use ringmaster_config::{BaseUrl, DirectoryConfig, WriteRouting};
-use ringmaster_consensus::Handle;
-use ringmaster_domain::health::Measurement;
-use ringmaster_domain::placement::LevelBy;
+use ringmaster_consensus::ConsensusHandle;
+use ringmaster_domain::health::RedundancyMeasurement;
+use ringmaster_domain::placement::BalanceMetric;
 use ringmaster_domain::plan::GracePeriods;
 use ringmaster_domain::query::LifecycleTime;
 use ringmaster_domain::rows::{LifecycleDay, Server};
@@ -47,21 +47,21 @@ use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_telemetry::{Counter, Gauge, Metrics};
 
 /// The most join requests in flight. They are unauthenticated until their tokens are verified.
-pub(crate) const MOST_JOINING: usize = 16;
+pub(crate) const MAX_CONCURRENT_JOINS: usize = 16;
 
 /// The node, shared by all requests.
-pub type App = Arc<Node>;
+pub type SharedNode = Arc<DirectoryNode>;
 
 /// A directory node above consensus. Consensus, the file server clients and the state of background jobs are private to
 /// this crate, so the APIs cannot use them.
-pub struct Node {
-    pub(super) allocator: Arc<Allocator>,
+pub struct DirectoryNode {
+    pub(super) allocator: Arc<PlacementAllocator>,
     pub node_id: NodeId,
-    pub(crate) secrets: Arc<Secrets>,
+    pub(crate) secrets: Arc<ClusterSecrets>,
     pub clock: SharedClock,
-    pub settings: Settings,
+    pub settings: DirectorySettings,
     /// The origins of web pages that may call WebDAV (`s3.cors_origins`).
-    pub cors_origins: ringmaster_config::Origins,
+    pub cors_origins: ringmaster_config::CorsOrigins,
     /// `http.public_url`.
     pub public_url: Option<BaseUrl>,
     /// Where clients reach this node's S3 API, if it has one.
@@ -69,14 +69,14 @@ pub struct Node {
     /// Whether the users' port has TLS.
     pub serves_tls: bool,
     pub(super) servers: Arc<ServerWatch>,
-    pub(super) blobs: Arc<dyn Blobs>,
+    pub(super) blobs: Arc<dyn BlobClient>,
     /// The file server client for background calls, which do not delay users' calls.
-    pub(super) repair_blobs: Arc<dyn Blobs>,
+    pub(super) repair_blobs: Arc<dyn BlobClient>,
     /// The file server client for repairing last copies, for which the servers reserve time.
-    pub(super) last_copy_blobs: Arc<dyn Blobs>,
-    pub(super) blob_ids: BlobIds,
-    pub(super) kept_blobs: Arc<BlobCache>,
-    pub(super) lookout: Arc<HealthMonitor>,
+    pub(super) last_copy_blobs: Arc<dyn BlobClient>,
+    pub(super) blob_ids: BlobIdGenerator,
+    pub(super) blob_cache: Arc<BlobCache>,
+    pub(super) health_monitor: Arc<HealthMonitor>,
     /// Bounds the join requests in flight.
     pub joining: Semaphore,
     /// Set while `serve` is about to require invitations.
@@ -84,29 +84,29 @@ pub struct Node {
     /// Set while the first start of `serve` creates the admin, and the key and buckets from the environment.
     pub(crate) being_set_up: std::sync::atomic::AtomicBool,
     pub(super) metrics: Metrics,
-    pub(super) counters: Counters,
-    pub(super) progress: Arc<Progress>,
+    pub(super) counters: DirectoryCounters,
+    pub(super) progress: Arc<RepairProgress>,
     /// The latest complete scan of the redundancy audit.
-    pub(super) measurement: tokio::sync::watch::Sender<Option<Arc<Measurement>>>,
+    pub(super) measurement: tokio::sync::watch::Sender<Option<Arc<RedundancyMeasurement>>>,
     pub(super) latest_servers: ServerListCache,
-    pub(super) reads: Reads,
-    pub(super) doubts: Suspects,
+    pub(super) reads: ActiveReads,
+    pub(super) suspect_copies: SuspectCopies,
     /// Why empty file servers could not be reported as drained, and when that was found.
     pub(super) recent_blockers: Mutex<BTreeMap<ServerId, (Instant, &'static str)>>,
     /// Bounds the stray copies that are verified at once.
     pub(super) adoptions: Arc<Semaphore>,
-    pub(super) continuity: Continuity,
-    pub(super) clocks: Clocks,
-    pub(super) handle: OnceLock<Handle>,
-    pub(super) passwords: Passwords,
-    pub(super) guesses: Guesses,
-    pub(super) secret_guesses: SecretGuesses,
-    pub(super) signups: Signups,
+    pub(super) continuity: UptimeTracker,
+    pub(super) clocks: PeerClocks,
+    pub(super) handle: OnceLock<ConsensusHandle>,
+    pub(super) passwords: PasswordHashPool,
+    pub(super) login_throttle: LoginThrottle,
+    pub(super) secret_throttle: SecretKeyThrottle,
+    pub(super) signups: SignupThrottle,
     /// Logins through an identity provider, if one is configured.
-    pub(super) by_issuer: Option<OidcLogins>,
-    pub(super) touches: Touches,
-    pub unfinished: Budget,
-    pub shedding: Shedding,
+    pub(super) oidc: Option<OidcLogins>,
+    pub(super) touches: RecentTouches,
+    pub request_budget: RequestMemoryBudget,
+    pub shedding: LoadShedder,
     pub(super) feeds: Arc<FeedWatch>,
     pub(super) webhooks: Webhooks,
     /// Bounds concurrent exports of the index, because each pins a database snapshot.
@@ -116,7 +116,7 @@ pub struct Node {
 
 /// The configuration values that requests and background jobs use.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct DirectorySettings {
     pub write_routing: WriteRouting,
     pub max_file_bytes: u64,
     pub(crate) heartbeat: Duration,
@@ -125,9 +125,9 @@ pub struct Settings {
     /// How long a file server may be silent before all nodes are asked about it.
     pub(crate) dead_after: Duration,
     /// How long repair waits for a down server to return.
-    pub(crate) patience: GracePeriods,
+    pub(crate) grace_periods: GracePeriods,
     /// The quantity that is balanced across file servers.
-    pub(crate) level_by: LevelBy,
+    pub(crate) balance_by: BalanceMetric,
     /// The percent of its capacity above which a file server is full.
     pub(crate) high_water: u64,
     pub(crate) replication: ReplicationSettings,
@@ -135,7 +135,7 @@ pub struct Settings {
     pub(crate) max_retention_days: Option<u32>,
 }
 
-impl Settings {
+impl DirectorySettings {
     pub(super) fn of(config: &DirectoryConfig) -> Self {
         Self {
             write_routing: config.http.write_routing,
@@ -143,8 +143,8 @@ impl Settings {
             heartbeat: config.detection.heartbeat,
             inventory: config.garbage.inventory,
             dead_after: config.detection.dead_after,
-            patience: config.detection.patience(),
-            level_by: config.placement.by,
+            grace_periods: config.detection.patience(),
+            balance_by: config.placement.by,
             high_water: config.placement.high_water,
             max_retention_days: config.s3.max_retention_days.map(u32::from),
             lifecycle_day: LifecycleDay {
@@ -153,7 +153,7 @@ impl Settings {
             replication: ReplicationSettings {
                 interval: config.replication.interval,
                 streams: config.replication.streams,
-                server_bytes_per_second: config.replication.server_bandwidth.unwrap_or(BESIDE_USERS),
+                server_bytes_per_second: config.replication.server_bandwidth.unwrap_or(DEFAULT_SERVER_BANDWIDTH),
                 limits_idle_servers: config.replication.server_bandwidth.is_some(),
                 bytes_per_second: config.replication.bandwidth,
             },
@@ -163,7 +163,7 @@ impl Settings {
 
 /// The default repair bandwidth, in bytes per second, of a file server that is serving users. An estimate: a fifth of a
 /// hard disk's throughput.
-const BESIDE_USERS: u64 = 24 << 20;
+const DEFAULT_SERVER_BANDWIDTH: u64 = 24 << 20;
 
 /// The settings of the repair job.
 #[derive(Clone, Copy, Debug)]
@@ -180,29 +180,29 @@ pub(crate) struct ReplicationSettings {
 }
 
 /// The node-wide metrics.
-pub(crate) struct Counters {
-    pub(crate) answered: RequestMetrics,
+pub(crate) struct DirectoryCounters {
+    pub(crate) requests: RequestMetrics,
     /// File bytes received from users.
     pub(crate) received: Counter,
     pub(crate) sent: Counter,
-    pub(crate) fallovers: Counter,
+    pub(crate) failovers: Counter,
     pub(crate) orphans: Counter,
     pub(crate) adopted: Counter,
     pub(crate) damaged_copies: Counter,
     pub(crate) safe_mode: Gauge,
     pub(crate) health: HealthGauges,
-    pub(crate) upkeep: MaintenanceGauges,
-    pub(crate) refusals: RefusalGauges,
-    pub(crate) step_downs: StepDowns,
+    pub(crate) maintenance: MaintenanceGauges,
+    pub(crate) write_errors: WriteErrorGauges,
+    pub(crate) step_downs: StepDownCounters,
 }
 
-impl Counters {
+impl DirectoryCounters {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self {
-            answered: RequestMetrics::new(metrics),
+            requests: RequestMetrics::new(metrics),
             received: metrics.counter("ringmaster_received_bytes_total", "File bytes received from users"),
             sent: metrics.counter("ringmaster_sent_bytes_total", "File bytes requested by users"),
-            fallovers: metrics.counter("ringmaster_read_fallovers_total", "Reads that failed over to another copy"),
+            failovers: metrics.counter("ringmaster_read_fallovers_total", "Reads that failed over to another copy"),
             orphans: metrics.counter(
                 "ringmaster_inventory_orphans_total",
                 "Unreferenced copies that this node found on file servers and marked as garbage",
@@ -215,16 +215,16 @@ impl Counters {
             damaged_copies: metrics
                 .counter("ringmaster_damaged_copies_total", "Copies that this node has reported as damaged or missing"),
             health: HealthGauges::new(metrics),
-            upkeep: MaintenanceGauges::new(metrics),
-            refusals: RefusalGauges::new(metrics),
-            step_downs: StepDowns::new(metrics),
+            maintenance: MaintenanceGauges::new(metrics),
+            write_errors: WriteErrorGauges::new(metrics),
+            step_downs: StepDownCounters::new(metrics),
         }
     }
 }
 
-impl Node {
+impl DirectoryNode {
     /// The consensus handle, which is set before the first request is accepted.
-    pub(super) fn handle(&self) -> &Handle {
+    pub(super) fn handle(&self) -> &ConsensusHandle {
         self.handle.get().expect("consensus is started before requests are accepted")
     }
 
@@ -255,12 +255,12 @@ impl Node {
     }
 
     /// The client URLs of all members.
-    pub fn urls_of_members(&self) -> Vec<String> {
+    pub fn member_urls(&self) -> Vec<String> {
         self.handle().status().members.into_iter().map(|member| member.url).collect()
     }
 
     /// The leader's client URL, if the leader is another node.
-    pub fn leader_elsewhere(&self) -> Option<String> {
+    pub fn remote_leader_url(&self) -> Option<String> {
         let leader = self.handle().leader().filter(|leader| *leader != self.handle().node_id())?;
         self.handle().url_of(leader)
     }
@@ -271,8 +271,8 @@ impl Node {
     }
 
     /// `latency` is the time until the response headers.
-    pub fn count(&self, asked: Asked, status: u16, took: Duration) {
-        self.counters.answered.count(asked, status, took);
+    pub fn count_request(&self, labels: RequestLabels, status: u16, latency: Duration) {
+        self.counters.requests.count(labels, status, latency);
     }
 
     /// The time by which lifecycle rules are evaluated. On a follower it is an estimate.

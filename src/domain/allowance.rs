@@ -1,7 +1,8 @@
 //! Bounds the work of the loops in one command whose steps vary in cost, such as checking the holders of many locks.
 //!
-//! Work is counted in nominal nanoseconds, which are estimated from the stored state and never measured, so all replicas stop
-//! at the same step. The estimates decide outcomes: changing one, or where it is charged, needs a new schema.
+//! Work is counted in nominal nanoseconds, which are estimated from the stored state and never measured, so all
+//! replicas stop at the same step. The estimates decide outcomes: changing one, or where it is charged, needs a new
+//! schema.
 
 use std::cell::Cell;
 
@@ -14,9 +15,9 @@ pub(crate) const ROW: usize = 1_000;
 
 /// In a command, all allowances share the counter of [`ReadStore::work`]. In a query, each has its own.
 #[derive(Default)]
-pub(crate) struct Allowance(Cell<usize>);
+pub(crate) struct WorkAllowance(Cell<usize>);
 
-impl Allowance {
+impl WorkAllowance {
     pub(crate) fn charge(&self, store: &dyn ReadStore, cost: usize) {
         let work = store.work().map_or(&self.0, |work| &work.spent);
         work.set(work.get().saturating_add(cost));

@@ -10,25 +10,25 @@
 //! Each command runs on its own overlay, which is discarded on rejection. A rule may therefore run after rows have been
 //! changed, and a rejection still changes only the clock and the idempotency record.
 
-use super::change::Change;
+use super::change::StateChange;
 use super::injected_bug::{InjectedBug, is_injected};
-use super::overlay::Overlay;
-use super::proposal::{Proposal, Stamped};
-use super::row_cache::Seen;
-use super::rows::Done;
-use super::simulation::RarePath;
-use super::stop::{Stop, reject, require, settle};
-use super::tables::{self, Ending};
+use super::overlay::StoreOverlay;
+use super::proposal::{Proposal, StampedProposal};
+use super::row_cache::RowCache;
+use super::rows::IdempotencyRecord;
+use super::rule_error::{RuleError, reject, require, split_rejection};
+use super::simulation::DomainRarePath;
+use super::tables::{self, ExpiryTarget};
 use super::terms::Operation;
 use super::{
-    ClientRequest, ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection, RejectionKind, Schema,
-    Scope, Scoped, Store, audit, feed, idempotency, restored, rules,
+    AccessScope, ClientRequest, ClusterTime, Command, CommandResult, Fault, Outcome, ReadStore, Rejection,
+    RejectionKind, Schema, ScopedStore, Store, audit, feed, idempotency, restored, rules,
 };
 
 /// Maximum lifetime of a node-generated idempotency key: 60 days, a rough estimate. A node's clock advances while the
 /// log is idle, but a new leader resumes from the time of the last entry, so a retry's expiry may be far in that
 /// leader's future.
-const FURTHEST_MS: u64 = 60 * 24 * 60 * 60 * 1000;
+const MAX_OPERATION_LIFETIME_MS: u64 = 60 * 24 * 60 * 60 * 1000;
 
 /// Applies one proposal. Later proposals see its changes, even within the same log entry, so a retry there gets the
 /// original result.
@@ -38,11 +38,11 @@ const FURTHEST_MS: u64 = 60 * 24 * 60 * 60 * 1000;
 ///
 /// # Errors
 /// A fault stops the process.
-pub fn apply(store: &mut dyn Store, index: u64, stamped: &Stamped) -> Result<CommandResult, Fault> {
+pub fn apply(store: &mut dyn Store, index: u64, stamped: &StampedProposal) -> Result<CommandResult, Fault> {
     apply_entry(store, stamped).map_err(|fault| Fault(format!("log entry {index}: {}", fault.0)))
 }
 
-fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult, Fault> {
+fn apply_entry(store: &mut dyn Store, stamped: &StampedProposal) -> Result<CommandResult, Fault> {
     let before = tables::cluster_time(store)?;
     let now = before.max(stamped.at);
     if now != before {
@@ -50,62 +50,66 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     }
     let Proposal { operation, key, session, permit, client, command } = &stamped.proposal;
     let scope = match key {
-        None => permit.is_some().then_some(Scope::ANONYMOUS),
-        Some(key) => match settle(rules::standing_key(store, *key, now))? {
+        None => permit.is_some().then_some(AccessScope::ANONYMOUS),
+        Some(key) => match split_rejection(rules::valid_key(store, *key, now))? {
             Ok((row, _)) => Some(rules::scope_of(*key, &row)),
             // An invalid access key leaves no idempotency record.
-            Err(refused) => return Ok(Err(refused)),
+            Err(rejection) => return Ok(Err(rejection)),
         },
     };
     let key = scope.map(|scope| scope.key);
-    let operation = operation.as_ref().map(|operation| (operation, idempotency::name(key, &operation.id)));
+    let operation = operation.as_ref().map(|operation| (operation, idempotency::record_key(key, &operation.id)));
     if let Some((operation, name)) = &operation
-        && let Some(answer) = known_answer(store, (operation, name), command, now)?
+        && let Some(result) = early_result(store, (operation, name), command, now)?
     {
-        return Ok(answer);
+        return Ok(result);
     }
     if let Some(session) = session
-        && let Err(refused) = settle(rules::standing_session(store, session, now))?
+        && let Err(rejection) = split_rejection(rules::check_session(store, session, now))?
     {
-        RarePath::SessionEndedBeforeCommit.reached();
+        DomainRarePath::SessionEndedBeforeCommit.reached();
         // An ended session leaves no idempotency record either.
-        return Ok(Err(refused));
+        return Ok(Err(rejection));
     }
 
-    let policy = tables::known_policy(store)?;
+    let policy = tables::stored_policy(store)?;
     // The policy row is created with the cluster row and is read anyway, so this usually saves a read.
-    let set_up = policy.is_some() || tables::cluster(store)?.is_some();
+    let initialized = policy.is_some() || tables::cluster(store)?.is_some();
     let policy = policy.unwrap_or_default();
     let operation_ttl_ms = policy.operation_ttl_ms;
     let base: &dyn ReadStore = store;
     let permitted = match (scope, permit) {
-        (Some(own), Some(permit)) => settle(rules::permitted_scope(base, own, permit, stamped.wall))?.map(Some),
+        (Some(own), Some(permit)) => {
+            split_rejection(rules::permitted_scope(base, own, permit, stamped.wall))?.map(Some)
+        }
         _ => Ok(scope),
     };
     let scope = permitted.as_ref().map_or(scope, |permitted| *permitted);
     let client = client.as_deref().map(|client| ClientRequest::new(client, stamped.wall));
-    let scoped = Scoped::for_request(base, scope, client.as_ref());
-    let seen = Seen::new(&scoped);
-    let mut overlay = Overlay::new(&seen);
-    let shown = operation.as_ref().map(|(operation, _)| operation.shown.clone()).unwrap_or_default();
+    let scoped = ScopedStore::for_request(base, scope, client.as_ref());
+    let cache = RowCache::new(&scoped);
+    let mut overlay = StoreOverlay::new(&cache);
+    let lock_tokens = operation.as_ref().map(|(operation, _)| operation.shown.clone()).unwrap_or_default();
     let keeps_parents = operation.as_ref().is_some_and(|(operation, _)| operation.keeps_parents);
-    let change = Change {
+    let change = StateChange {
         store: &mut overlay,
         now,
         wall: stamped.wall,
         policy,
-        shown,
+        lock_tokens,
         keeps_parents,
         replaced: false,
-        unused: Vec::new(),
+        removed_accounts: Vec::new(),
     };
-    let answer = match permitted {
-        Ok(_) => settle(run(change, set_up, command, operation.as_ref().map(|(operation, _)| *operation)))?,
-        Err(refused) => Err(refused),
+    let result = match permitted {
+        Ok(_) => {
+            split_rejection(run(change, initialized, command, operation.as_ref().map(|(operation, _)| *operation)))?
+        }
+        Err(rejection) => Err(rejection),
     };
-    let answer = client.as_ref().and_then(ClientRequest::missing_header).map_or(answer, Err);
-    if answer.is_ok() {
-        feed::record(&seen, &mut overlay, stamped)?;
+    let result = client.as_ref().and_then(ClientRequest::missing_header).map_or(result, Err);
+    if result.is_ok() {
+        feed::record(&cache, &mut overlay, stamped)?;
         for (table, key, value) in overlay.into_changes() {
             match value {
                 Some(value) => store.put(table, &key, &value)?,
@@ -115,13 +119,13 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     }
     if let Some((operation, name)) = operation {
         let expires_at = operation.until.unwrap_or_else(|| now.plus_ms(operation_ttl_ms));
-        remember(store, (operation, name), command, &answer, expires_at)?;
+        record_result(store, (operation, name), command, &result, expires_at)?;
     }
-    Ok(answer)
+    Ok(result)
 }
 
 /// Returns the result of an operation that must not run, because it has run before, may have run, or is invalid.
-fn known_answer(
+fn early_result(
     store: &dyn ReadStore,
     (operation, name): (&Operation, &str),
     command: &Command,
@@ -131,24 +135,24 @@ fn known_answer(
         let detail = "the Idempotency-Key is empty or too long: use 1 to 255 bytes";
         return Ok(Some(Err(Rejection { kind: RejectionKind::InvalidRequest, detail: detail.to_owned() })));
     }
-    if let Err(rejection) = settle(rules::check_shown(&operation.shown))? {
+    if let Err(rejection) = split_rejection(rules::check_token_count(&operation.shown))? {
         return Ok(Some(Err(rejection)));
     }
-    let done = match operation.until {
+    let record = match operation.until {
         None => tables::operation(store, operation.user, name)?,
         // The cleanup of expired records never revisits earlier times, so no record may be added there.
-        Some(until) if until <= now || until > now.plus_ms(FURTHEST_MS) => {
-            return Ok(Some(Err(idempotency::forgotten())));
+        Some(until) if until <= now || until > now.plus_ms(MAX_OPERATION_LIFETIME_MS) => {
+            return Ok(Some(Err(idempotency::record_expired())));
         }
         Some(until) => tables::retry(store, until, operation.user, name.to_owned())?,
     };
-    Ok(match done {
+    Ok(match record {
         None => None,
-        Some(done) if done.fingerprint == operation.fingerprint => {
-            RarePath::RetryAnswered.reached();
-            Some(idempotency::answer(store, operation.user, &done, command)?)
+        Some(record) if record.fingerprint == operation.fingerprint => {
+            DomainRarePath::RetryAnswered.reached();
+            Some(idempotency::original_result(store, operation.user, &record, command)?)
         }
-        Some(_) => Some(Err(idempotency::reused())),
+        Some(_) => Some(Err(idempotency::key_reused())),
     })
 }
 
@@ -156,34 +160,34 @@ fn known_answer(
 ///
 /// A rejection's message is stored verbatim. Replicas of different releases may therefore store different text for a
 /// day; no decision depends on it.
-fn remember(
+fn record_result(
     store: &mut dyn Store,
     (operation, name): (&Operation, String),
     command: &Command,
-    answer: &CommandResult,
+    result: &CommandResult,
     expires_at: ClusterTime,
 ) -> Result<(), Fault> {
-    let passes = answer.as_ref().is_err_and(|rejection| !rejection.kind.is_final());
-    if passes || is_injected(InjectedBug::LostOperationRecord) {
+    let is_transient = result.as_ref().is_err_and(|rejection| !rejection.kind.is_final());
+    if is_transient || is_injected(InjectedBug::LostOperationRecord) {
         return Ok(());
     }
-    let kept = idempotency::keep(answer, operation.user, command);
-    let done = Done { fingerprint: operation.fingerprint, expires_at, kept };
+    let stored = idempotency::to_stored(result, operation.user, command);
+    let record = IdempotencyRecord { fingerprint: operation.fingerprint, expires_at, kept: stored };
     if operation.until.is_some() {
-        return tables::put_retry(store, operation.user, name, &done);
+        return tables::put_retry(store, operation.user, name, &record);
     }
-    tables::put_operation(store, operation.user, &name, &done)?;
-    tables::put_expiry(store, expires_at, &Ending::Operation(operation.user, name))
+    tables::put_operation(store, operation.user, &name, &record)?;
+    tables::put_expiry(store, expires_at, &ExpiryTarget::Operation(operation.user, name))
 }
 
 fn run(
-    mut change: Change<'_>,
-    set_up: bool,
+    mut change: StateChange<'_>,
+    initialized: bool,
     command: &Command,
     operation: Option<&Operation>,
-) -> Result<Outcome, Stop> {
-    let first = matches!(command, Command::Bootstrap(_));
-    if !first && !set_up {
+) -> Result<Outcome, RuleError> {
+    let is_bootstrap = matches!(command, Command::Bootstrap(_));
+    if !is_bootstrap && !initialized {
         return Err(reject(RejectionKind::StaleState, "the cluster is not initialized yet: try again in a moment"));
     }
     let restoring = || Ok::<_, Fault>(tables::restore(change.store)?.is_some_and(|restore| !restore.done));
@@ -193,7 +197,7 @@ fn run(
     if let Some(scope) = change.store.scope() {
         // The entry that the key is bound to may not have been restored yet.
         require(!restoring()?, RejectionKind::Restoring, restored::RESTORING)?;
-        rules::check_by_key(command, scope)?;
+        rules::check_key_allows(command, scope)?;
     }
     if let Some(operation) = operation
         && command.needs_admin_operation()
@@ -203,6 +207,6 @@ fn run(
     }
     tables::follow_clock(change.store, change.now, change.wall)?;
     let outcome = command.act(&mut change)?;
-    audit::note(&mut change, operation, command, &outcome)?;
+    audit::record(&mut change, operation, command, &outcome)?;
     Ok(outcome)
 }

@@ -14,7 +14,7 @@ use super::{ClusterTime, FileId, Md5, Schema, WallTime};
 
 record! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub struct Attributes as "attributes" {
+    pub struct VersionAttributes as "attributes" {
         /// The modification time that the client supplied.
         pub mtime: Option<WallTime> = 1,
         /// The MD5 of the data or, for a multipart upload, of the parts' concatenated MD5s. `None` if it was not
@@ -24,27 +24,28 @@ record! {
         pub parts: u32 = 3,
         /// Headers of the upload that downloads return unchanged. Names are lower-case.
         pub headers: Vec<NamedText> = 4,
-        pub checksums: Vec<Checksum> = 5,
+        pub checksums: Vec<ClientChecksum> = 5,
         pub tags: Vec<NamedText> = 6,
         /// `None` is the private ACL. A copy inherits neither this field nor the ones that follow.
         pub acl: Option<Acl> = 7 since Schema::SECOND,
         pub retain_until: Option<RetainUntil> = 8 since Schema::SECOND,
         /// `None` if a legal hold was never set or lifted.
         pub legal_hold: Option<bool> = 9 since Schema::SECOND,
-        /// The current version has a version id other than `null`. The state machine sets this and ignores a request's value.
+        /// The current version has a version id other than `null`. The state machine sets this and ignores a request's
+        /// value.
         pub versioned: bool = 10 since Schema::SECOND,
         /// The bucket in which `acl` was set, and outside of which it has no effect. The state machine sets this too.
         pub acl_bucket: Option<FileId> = 11 since Schema::SECOND,
         /// The write is an S3 copy that had to read and store the bytes. It only names the event of that write.
         pub is_copy: bool = 85 since Schema::THIRD,
         /// Set on an imported version.
-        pub origin: Option<Origin> = 90 since Schema::THIRD,
+        pub origin: Option<ImportOrigin> = 90 since Schema::THIRD,
     }
 }
 
 record! {
-    /// The time-limited part of an object lock. It ends when both `date` and `deadline` have passed, so that one wrong clock
-    /// unlocks nothing.
+    /// The time-limited part of an object lock. It ends when both `date` and `deadline` have passed, so that one wrong
+    /// clock unlocks nothing.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct RetainUntil as "retain-until date" {
         pub mode: ObjectLockMode = 1,
@@ -80,8 +81,8 @@ record! {
 record! {
     /// A client-supplied checksum that was verified against the data.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Checksum as "checksum" {
-        pub algorithm: Algorithm = 1,
+    pub struct ClientChecksum as "checksum" {
+        pub algorithm: ChecksumKind = 1,
         /// The checksum in big-endian byte order.
         pub value: Vec<u8> = 2,
         /// Whether `value` was computed over the parts' concatenated checksums.
@@ -91,7 +92,7 @@ record! {
 
 numbered! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Algorithm as "algorithm of a checksum" {
+    pub enum ChecksumKind as "algorithm of a checksum" {
         Crc32 = 1,
         Crc32c = 2,
         Crc64Nvme = 3,
@@ -103,7 +104,7 @@ numbered! {
 record! {
     /// Metadata that a copy gets instead of its source's. Digests describe the data and are always copied.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Description as "description" {
+    pub struct ReplacementMetadata as "description" {
         pub content_type: String = 1,
         pub mtime: Option<WallTime> = 2,
         pub headers: Vec<NamedText> = 3,
@@ -116,7 +117,7 @@ single! {
     pub struct Tags(pub Vec<NamedText>) as "tags"
 }
 
-impl Algorithm {
+impl ChecksumKind {
     /// The length of a checksum in bytes.
     pub const fn length(self) -> usize {
         match self {
@@ -128,13 +129,14 @@ impl Algorithm {
     }
 }
 
-impl Attributes {
+impl VersionAttributes {
     /// The stored form: `None` if all fields have their defaults.
     pub fn kept(self) -> Option<Box<Self>> {
         (self != Self::default()).then(|| Box::new(self))
     }
 
-    /// The ACL in force for an object in this bucket. A move renames one row, so it cannot clear the ACLs below a directory.
+    /// The ACL in force for an object in this bucket. A move renames one row, so it cannot clear the ACLs below a
+    /// directory.
     pub fn acl_in(&self, bucket: FileId) -> Option<&Acl> {
         self.acl.as_ref().filter(|_| self.acl_bucket == Some(bucket))
     }
@@ -160,7 +162,7 @@ impl Attributes {
 
     /// Merges `later` into these attributes. `later` wins where both set a field.
     #[must_use]
-    fn with(mut self, later: &Self) -> Self {
+    fn merge(mut self, later: &Self) -> Self {
         self.is_copy |= later.is_copy;
         self.mtime = later.mtime.or(self.mtime);
         if later.md5.is_some() {
@@ -182,10 +184,13 @@ impl Attributes {
 }
 
 /// Merges the attributes given at the start of an upload with those supplied later.
-pub(super) fn joined(first: Option<&Attributes>, later: Option<&Attributes>) -> Option<Box<Attributes>> {
+pub(super) fn merged(
+    first: Option<&VersionAttributes>,
+    later: Option<&VersionAttributes>,
+) -> Option<Box<VersionAttributes>> {
     let first = first.cloned().unwrap_or_default();
     match later {
-        Some(later) => first.with(later),
+        Some(later) => first.merge(later),
         None => first,
     }
     .kept()

@@ -1,11 +1,11 @@
 //! Retains the blobs that compaction replaces while the index of a backup may name them.
 //!
-//! An index-only restore needs the blobs that a file had at the time of the backup, and compaction replaces them although
-//! nobody has changed the file. It therefore marks their contents, and the mark passes to their garbage rows. These are
-//! ordinary garbage with a later due time: they are not repaired, and a server that needs space erases them.
+//! An index-only restore needs the blobs that a file had at the time of the backup, and compaction replaces them
+//! although nobody has changed the file. It therefore marks their contents, and the mark passes to their garbage rows.
+//! These are ordinary garbage with a later due time: they are not repaired, and a server that needs space erases them.
 
 use crate::record::Record as _;
-use crate::rows::{Garbage, Number, Replaced, Slice};
+use crate::rows::{GarbageRow, NumberRow, ReplacedMarker, Slice};
 use crate::tables::{self, keys};
 use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, Store, Table};
 
@@ -15,11 +15,11 @@ const RETENTION_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 const NOTE_MS: u64 = 60_000;
 
 fn last_backup(store: &dyn ReadStore) -> Result<Option<ClusterTime>, Fault> {
-    Ok(tables::read::<Number>(store, Table::Meta, keys::meta::LAST_BACKUP)?.map(|row| ClusterTime(row.0)))
+    Ok(tables::read::<NumberRow>(store, Table::Meta, keys::meta::LAST_BACKUP)?.map(|row| ClusterTime(row.0)))
 }
 
 pub(crate) fn note_backup(store: &mut dyn Store, now: ClusterTime) -> Result<(), Fault> {
-    store.put(Table::Meta, keys::meta::LAST_BACKUP, &Number(now.0).to_bytes())
+    store.put(Table::Meta, keys::meta::LAST_BACKUP, &NumberRow(now.0).to_bytes())
 }
 
 /// Whether the latest `NoteBackup` also covers a backup that starts at `now`.
@@ -48,14 +48,14 @@ pub(crate) fn mark(store: &mut dyn Store, file: FileId, slices: &[Slice], now: C
         let source = tables::content(store, slice.content_id)?;
         let Some(mut source) = source.filter(|source| source.written_at <= backup.plus_ms(NOTE_MS)) else { continue };
         let file_id = source.replaced.is_none_or(|earlier| earlier.file_id == Some(file)).then_some(file);
-        source.replaced = Some(Replaced { file_id, until: backup.plus_ms(RETENTION_MS) });
+        source.replaced = Some(ReplacedMarker { file_id, until: backup.plus_ms(RETENTION_MS) });
         tables::put_content(store, slice.content_id, &source)?;
     }
     Ok(())
 }
 
 /// The mark of a content, or of the multipart content that it is a part of.
-pub(crate) fn mark_of(store: &dyn ReadStore, id: ContentId) -> Result<Option<Replaced>, Fault> {
+pub(crate) fn mark_of(store: &dyn ReadStore, id: ContentId) -> Result<Option<ReplacedMarker>, Fault> {
     if last_backup(store)?.is_none() {
         return Ok(None);
     }
@@ -67,10 +67,10 @@ pub(crate) fn mark_of(store: &dyn ReadStore, id: ContentId) -> Result<Option<Rep
 }
 
 /// Until when a garbage row is retained; 0 if it is not, or if its file was permanently deleted.
-pub(crate) fn retained_until(store: &dyn ReadStore, row: &Garbage) -> Result<ClusterTime, Fault> {
+pub(crate) fn retained_until(store: &dyn ReadStore, row: &GarbageRow) -> Result<ClusterTime, Fault> {
     Ok(match row.replaced {
-        Some(Replaced { file_id: Some(file), .. }) if tables::entry(store, file)?.is_none() => ClusterTime(0),
-        Some(Replaced { until, .. }) => until,
+        Some(ReplacedMarker { file_id: Some(file), .. }) if tables::entry(store, file)?.is_none() => ClusterTime(0),
+        Some(ReplacedMarker { until, .. }) => until,
         None => ClusterTime(0),
     })
 }

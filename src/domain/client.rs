@@ -1,14 +1,15 @@
 //! The connection and headers of a request outside S3, for the conditions of bucket policies.
 //!
-//! A node cannot tell in advance which buckets a command touches. Every proposal therefore carries the address and the TLS state,
-//! which take about 10 bytes. Headers are long and may be private, so they are withheld at first. If `apply` meets a policy that
-//! tests a withheld header, it refuses the command, and the node proposes it again with that header.
+//! A node cannot tell in advance which buckets a command touches. Every proposal therefore carries the address and the
+//! TLS state, which take about 10 bytes. Headers are long and may be private, so they are withheld at first. If `apply`
+//! meets a policy that tests a withheld header, it refuses the command, and the node proposes it again with that
+//! header.
 
 use core::net::IpAddr;
 use std::cell::Cell;
 
 use super::WallTime;
-use super::iam::Context;
+use super::iam::ConditionContext;
 use super::record::declare::{numbered, record};
 use super::response::{Rejection, RejectionKind};
 
@@ -127,8 +128,8 @@ impl<'a> ClientRequest<'a> {
     }
 
     /// The condition keys for a policy. `is_tested` says whether the policy has a condition on a key.
-    pub(crate) fn context(&self, is_tested: impl Fn(&str) -> bool) -> Context {
-        let mut context = Context::default();
+    pub(crate) fn context(&self, is_tested: impl Fn(&str) -> bool) -> ConditionContext {
+        let mut context = ConditionContext::default();
         // An empty value is no address, so a condition on an unknown source counts against the request.
         context.add("aws:SourceIp", &self.client.address().map(|address| address.to_string()).unwrap_or_default());
         context.add("aws:SecureTransport", if self.client.is_secure { "true" } else { "false" });
@@ -153,6 +154,7 @@ pub enum RequestOrigin<'a> {
     Client(&'a ClientRequest<'a>),
     /// The client is unknown. The conditions count as met, so a `Deny` applies.
     Unknown,
-    /// The user in question is not making a request, like the holder of a lock. A `Deny` with such a condition does not apply.
+    /// The user in question is not making a request, like the holder of a lock. A `Deny` with such a condition does not
+    /// apply.
     Absent,
 }

@@ -1,24 +1,27 @@
-//! Derives the events of the change feed from the rows that a command changed, so that no command can forget to report one.
+//! Derives the events of the change feed from the rows that a command changed, so that no command can forget to report
+//! one.
 
 use std::collections::BTreeMap;
 
 use super::path::MAX_COMPONENTS;
 use super::rows::{
-    Entry, Event, EventCause, EventFile, EventKind, EventMetadata, EventPlace, Expired, FileVersion, NO_PARENT,
-    VersionId,
+    Entry, EventCause, EventFile, EventKind, EventLocation, EventMetadata, ExpiredItem, FeedEvent, FileVersion,
+    NO_PARENT, VersionId,
 };
 use super::tables::{self, keys};
-use super::{Command, Fault, FileId, FilePath, Md5, Overlay, ReadStore, Schema, Stamped, Table, UserId, rules};
+use super::{
+    Command, Fault, FileId, FilePath, Md5, ReadStore, Schema, StampedProposal, StoreOverlay, Table, UserId, rules,
+};
 
 /// A feed keeps at most this many events, and about this many bytes of them.
 const MAX_EVENTS: u64 = 100_000;
 const MAX_BYTES: u64 = 32 << 20;
 /// Old events that one new event can displace, which bounds the rows of a command.
-const DISPLACED: usize = 4;
+const MAX_DISPLACED_EVENTS: usize = 4;
 
 /// Changes of an entry's properties and grants, which are stored outside its row.
 #[derive(Default)]
-struct Touched {
+struct RelatedChanges {
     attributes: bool,
     grants: bool,
     revoked: Vec<UserId>,
@@ -28,7 +31,7 @@ struct Touched {
 struct LocatedEntry<'a> {
     entry: &'a Entry,
     tree: UserId,
-    place: EventPlace,
+    place: EventLocation,
 }
 
 /// Which buckets get the events and fields that only notifications need. One command reads each bucket's rules once.
@@ -49,7 +52,11 @@ impl NotifyingBuckets {
 }
 
 /// Appends the events of a command that turned `before` into `after`.
-pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &Stamped) -> Result<(), Fault> {
+pub(crate) fn record(
+    before: &dyn ReadStore,
+    after: &mut StoreOverlay<'_>,
+    stamped: &StampedProposal,
+) -> Result<(), Fault> {
     let command = &stamped.proposal.command;
     if matches!(command, Command::Reap(_) | Command::Restore(_)) || tables::count_feeds(before)? == 0 {
         return Ok(());
@@ -61,7 +68,7 @@ pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &
         if !is_watched(after, latest.owner)? {
             continue;
         }
-        let event = |kind, at: &LocatedEntry<'_>| Event {
+        let event = |kind, at: &LocatedEntry<'_>| FeedEvent {
             kind,
             file_id: id,
             place: at.place.clone(),
@@ -79,10 +86,10 @@ pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &
             (Some(old), Some(new)) if old.tree == new.tree => {
                 if let Some(kind) = difference(old.entry, new.entry, &touched, command) {
                     let from = (kind == EventKind::Moved).then(|| old.place.clone());
-                    events.push((new.tree, Event { from, ..event(kind, new) }));
+                    events.push((new.tree, FeedEvent { from, ..event(kind, new) }));
                 }
                 if touched.grants {
-                    events.push((new.tree, Event { revoked: touched.revoked, ..event(EventKind::Grants, new) }));
+                    events.push((new.tree, FeedEvent { revoked: touched.revoked, ..event(EventKind::Grants, new) }));
                 }
             }
             (old, new) => {
@@ -109,13 +116,13 @@ pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &
             _ => {}
         }
         events.extend(
-            removed.into_iter().map(|id| (at.tree, Event { removed: Some(id), ..event(EventKind::History, at) })),
+            removed.into_iter().map(|id| (at.tree, FeedEvent { removed: Some(id), ..event(EventKind::History, at) })),
         );
     }
     sort(&mut events);
     for (tree, event) in &events {
         let Some(mut feed) = tables::live_feed(after, *tree)? else { continue };
-        for _ in 0..DISPLACED {
+        for _ in 0..MAX_DISPLACED_EVENTS {
             if feed.first < feed.next && (feed.next - feed.first >= MAX_EVENTS || feed.bytes > MAX_BYTES) {
                 tables::pop_event(after, *tree, &mut feed)?;
             }
@@ -126,8 +133,8 @@ pub(crate) fn record(before: &dyn ReadStore, after: &mut Overlay<'_>, stamped: &
     Ok(())
 }
 
-fn touched(before: &dyn ReadStore, after: &Overlay<'_>) -> Result<BTreeMap<FileId, Touched>, Fault> {
-    let mut found: BTreeMap<FileId, Touched> = BTreeMap::new();
+fn touched(before: &dyn ReadStore, after: &StoreOverlay<'_>) -> Result<BTreeMap<FileId, RelatedChanges>, Fault> {
+    let mut found: BTreeMap<FileId, RelatedChanges> = BTreeMap::new();
     for (key, _) in after.changes(Table::Entries) {
         found.entry(FileId(keys::read_u64(key, Table::Entries)?)).or_default();
     }
@@ -148,7 +155,7 @@ fn touched(before: &dyn ReadStore, after: &Overlay<'_>) -> Result<BTreeMap<FileI
 /// The versions of a changed file in a versioned bucket that the command has destroyed one by one.
 fn removed_versions(
     before: &dyn ReadStore,
-    after: &Overlay<'_>,
+    after: &StoreOverlay<'_>,
     was: &LocatedEntry<'_>,
     command: &Command,
 ) -> Result<Vec<VersionId>, Fault> {
@@ -160,8 +167,8 @@ fn removed_versions(
             let current = tables::entry(after, id)?.and_then(|entry| Some(entry.file()?.current.version));
             for item in &step.due {
                 let version = match *item {
-                    Expired::Noncurrent { file_id, version, .. } if file_id == id => version,
-                    Expired::Current { file_id, version } if file_id == id && file.current.marker => version,
+                    ExpiredItem::Noncurrent { file_id, version, .. } if file_id == id => version,
+                    ExpiredItem::Current { file_id, version } if file_id == id && file.current.marker => version,
                     _ => continue,
                 };
                 let existed = version == file.current.version || tables::version(before, id, version)?.is_some();
@@ -198,10 +205,10 @@ fn locate<'a>(store: &dyn ReadStore, entry: Option<&'a Entry>) -> Result<Option<
     }
     above.reverse();
     names.reverse();
-    Ok(FilePath::from_components(names).map(|path| LocatedEntry { entry, tree, place: EventPlace { path, above } }))
+    Ok(FilePath::from_components(names).map(|path| LocatedEntry { entry, tree, place: EventLocation { path, above } }))
 }
 
-fn difference(old: &Entry, new: &Entry, touched: &Touched, command: &Command) -> Option<EventKind> {
+fn difference(old: &Entry, new: &Entry, touched: &RelatedChanges, command: &Command) -> Option<EventKind> {
     let [was, is] = [old, new].map(|entry| entry.file().map(|file| &file.current));
     if (old.parent, &old.name) != (new.parent, &new.name) {
         return Some(EventKind::Moved);
@@ -252,9 +259,9 @@ fn cause(command: &Command, entry: &Entry) -> Option<EventCause> {
     }
 }
 
-/// Orders one command's events so that a consumer can replay them: a name is freed before it is taken, a directory is created
-/// before its children, and is deleted after they have left.
-fn sort(events: &mut [(UserId, Event)]) {
+/// Orders one command's events so that a consumer can replay them: a name is freed before it is taken, a directory is
+/// created before its children, and is deleted after they have left.
+fn sort(events: &mut [(UserId, FeedEvent)]) {
     let sources = events.iter().filter_map(|(_, event)| event.from.as_ref());
     let left: Vec<FileId> = sources.flat_map(|from| from.above.iter().copied()).collect();
     events.sort_by_key(|(_, event)| {

@@ -13,12 +13,12 @@ use super::{BlobId, Command, ContentId, Permission, Proposal, Schema, Sha256, Wa
 choice! {
     /// The part of a request that is hashed into its fingerprint. It has no `Debug`, because it can hold a password.
     #[derive(Clone, PartialEq, Eq)]
-    pub enum Asked as "request" {
+    pub enum FingerprintInput as "request" {
         /// A command, without the blob ids and receipts of a particular attempt.
         Change(Box<Proposal>) = 1,
         /// A command that was rejected before its data arrived.
         Refused(Box<Proposal>) = 2,
-        Policy(PolicyAsked) = 3,
+        Policy(PolicyUpdate) = 3,
         /// A signup. Its command has a password hash with a fresh salt in each attempt.
         Signup {
             username: String = 1,
@@ -58,7 +58,7 @@ choice! {
 record! {
     /// The values of the policy that a request changes.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub struct PolicyAsked as "request for a policy" {
+    pub struct PolicyUpdate as "request for a policy" {
         pub copies: Option<u32> = 1,
         pub garbage_linger_ms: Option<u64> = 2,
         pub garbage_grace_ms: Option<u64> = 3,
@@ -82,7 +82,7 @@ record! {
     }
 }
 
-impl PolicyAsked {
+impl PolicyUpdate {
     /// `old` with these values in place of its own.
     pub fn applied_to(&self, old: &Policy) -> Policy {
         Policy {
@@ -112,7 +112,7 @@ impl PolicyAsked {
     }
 }
 
-impl Asked {
+impl FingerprintInput {
     pub fn change(command: Command) -> Self {
         Self::Change(Box::new(stripped(command, |content| {
             content.blob_id = BlobId(0);

@@ -1,17 +1,17 @@
 //! Keeps new ids apart from those of a history that a recovery, a restore or a rollback has lost.
 //!
-//! A fixed jump is not enough, because the same backup can be restored twice, even into clusters that share nothing but the
-//! time of day. So ids, fences and version numbers continue at a *floor*, which is the wall clock in microseconds. No
-//! cluster issues a million ids a second, so the clock is ahead of every earlier id.
+//! A fixed jump is not enough, because the same backup can be restored twice, even into clusters that share nothing but
+//! the time of day. So ids, fences and version numbers continue at a *floor*, which is the wall clock in microseconds.
+//! No cluster issues a million ids a second, so the clock is ahead of every earlier id.
 
 use crate::ids::MAX_ID;
 use crate::record::Record as _;
-use crate::rows::{File, Number};
-use crate::tables::{self, Counter, keys};
+use crate::rows::{File, NumberRow};
+use crate::tables::{self, IdCounter, keys};
 use crate::{Fault, Fence, FileId, ReadStore, Schema, Store, Table, Version, WallTime};
 
 /// The minimum jump when the clock is unusable: five days of ten thousand ids a second.
-const BLIND_JUMP: u64 = 1 << 32;
+const FALLBACK_JUMP: u64 = 1 << 32;
 /// The year 2112. A later reading is taken for a wrong clock, which must not use up the ids.
 const MAX_CLOCK: u64 = MAX_ID / 2;
 
@@ -20,7 +20,7 @@ const MAX_CLOCK: u64 = MAX_ID / 2;
 /// # Errors
 /// When the storage fails.
 pub fn id_floor(store: &dyn ReadStore) -> Result<u64, Fault> {
-    Ok(tables::read::<Number>(store, Table::Meta, keys::meta::ID_FLOOR)?.map_or(0, |row| row.0))
+    Ok(tables::read::<NumberRow>(store, Table::Meta, keys::meta::ID_FLOOR)?.map_or(0, |row| row.0))
 }
 
 /// Whether the stored schema has a floor.
@@ -34,22 +34,22 @@ pub(crate) fn raise(store: &mut dyn Store, wall: WallTime, lost_floor: u64) -> R
     if !is_supported(store)? {
         return Ok(());
     }
-    let counters = [Counter::File.peek(store)?, Counter::User.peek(store)?, tables::last_fence(store)?.0];
+    let counters = [IdCounter::File.peek(store)?, IdCounter::User.peek(store)?, tables::last_fence(store)?.0];
     let highest = counters.into_iter().fold(lost_floor.min(MAX_CLOCK), u64::max);
     let clock = wall.0.saturating_mul(1000);
-    let floor = if clock > highest.max(BLIND_JUMP) && clock <= MAX_CLOCK {
+    let floor = if clock > highest.max(FALLBACK_JUMP) && clock <= MAX_CLOCK {
         clock
     } else {
         // Even a wrong clock tells two attempts apart.
-        highest.saturating_add(BLIND_JUMP + clock % BLIND_JUMP)
+        highest.saturating_add(FALLBACK_JUMP + clock % FALLBACK_JUMP)
     };
-    for counter in [Counter::File, Counter::User] {
+    for counter in [IdCounter::File, IdCounter::User] {
         counter.set(store, floor.saturating_add(1))?;
     }
     tables::put_last_fence(store, Fence(floor))?;
     // An open draft may have lost acknowledged patches, so it must not be committed.
     tables::note_loss(store)?;
-    store.put(Table::Meta, keys::meta::ID_FLOOR, &Number(floor).to_bytes())
+    store.put(Table::Meta, keys::meta::ID_FLOOR, &NumberRow(floor).to_bytes())
 }
 
 /// The floor of a file's version numbers. A file that was created after the floor was set has no lost versions.

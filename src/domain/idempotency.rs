@@ -8,31 +8,34 @@
 //! Fields that users never see are rebuilt as 0: the blob id, the replicas' epochs and copy ids, and a lock's deadline.
 
 use super::response::{ContentStat, LockStat, ReplicaStat, Stat};
-use super::rows::{Done, Kept, KeptContent, KeptEntry, KeptLock, KeptPlace, ToldContent};
-use super::rules::Describer;
-use super::terms::{FileRef, NewContent, PathRef, Purpose, Replace};
+use super::rows::{
+    IdempotencyRecord, StoredContentDetails, StoredResult, StoredResultContent, StoredResultEntry,
+    StoredResultLocation, StoredResultLock,
+};
+use super::rules::EntryDescriber;
+use super::terms::{FileRef, NewContent, PathRef, ReplaceConditions, UploadPurpose};
 use super::{
     AccessKey, BlobId, ClusterTime, Command, CommandResult, ContentId, CopyId, Epoch, Fault, LockSeed, Outcome,
     ReadStore, Rejection, RejectionKind, UserId, tables,
 };
 
 /// The fields of a result's entry that the request itself supplies.
-struct Said<'a> {
+struct RequestFields<'a> {
     at: Option<&'a PathRef>,
     content: Option<&'a NewContent>,
     /// The request takes a lock or has a lock token, so a lock on the entry is the user's own.
     lock: bool,
 }
 
-impl<'a> Said<'a> {
+impl<'a> RequestFields<'a> {
     /// `None` for commands whose result is always stored in full.
-    fn by(command: &'a Command) -> Option<Self> {
+    fn of(command: &'a Command) -> Option<Self> {
         Some(match command {
             Command::Mkdir(mkdir) => Self { at: Some(&mkdir.at), content: None, lock: false },
             Command::Write(write) => Self {
                 at: Some(&write.at),
                 content: Some(&write.content),
-                lock: write.locked.is_some() || proves(write.replace.as_ref()),
+                lock: write.locked.is_some() || has_lock_token(write.replace.as_ref()),
             },
             Command::Update(update) => {
                 let at = match &update.file {
@@ -44,13 +47,17 @@ impl<'a> Said<'a> {
             // The destination may be recorded only in the upload's row.
             Command::FinishUpload(finish) => {
                 let lock = match &finish.purpose {
-                    Some(Purpose::Update { lock, .. }) => lock.is_some(),
-                    Some(Purpose::Write { replace, locked, .. }) => locked.is_some() || proves(replace.as_ref()),
+                    Some(UploadPurpose::Update { lock, .. }) => lock.is_some(),
+                    Some(UploadPurpose::Write { replace, locked, .. }) => {
+                        locked.is_some() || has_lock_token(replace.as_ref())
+                    }
                     _ => false,
                 };
                 Self { at: None, content: None, lock }
             }
-            Command::CopyFile(copy) => Self { at: Some(&copy.to), content: None, lock: proves(copy.replace.as_ref()) },
+            Command::CopyFile(copy) => {
+                Self { at: Some(&copy.to), content: None, lock: has_lock_token(copy.replace.as_ref()) }
+            }
             Command::RestoreVersion(restored) => {
                 let at = match &restored.file {
                     FileRef::Path(at) => Some(at),
@@ -64,14 +71,14 @@ impl<'a> Said<'a> {
         })
     }
 
-    fn says_place(&self, stat: &Stat, user: UserId) -> bool {
+    fn has_location(&self, stat: &Stat, user: UserId) -> bool {
         self.at.is_some_and(|at| {
             let owner = at.owner.as_ref().map_or(stat.owner_id == user, |name| *name == stat.owner);
             owner && at.path == stat.path
         })
     }
 
-    fn says_content(&self, content: &ContentStat) -> bool {
+    fn has_content(&self, content: &ContentStat) -> bool {
         self.content.is_some_and(|new| {
             (new.size, Some(new.sha256), &new.content_type, &new.attributes)
                 == (content.size, content.sha256, &content.content_type, &content.attributes)
@@ -80,98 +87,106 @@ impl<'a> Said<'a> {
 }
 
 /// Whether a request has a lock token for the entry that it replaces.
-fn proves(replace: Option<&Replace>) -> bool {
+fn has_lock_token(replace: Option<&ReplaceConditions>) -> bool {
     replace.is_some_and(|replace| replace.lock.is_some())
 }
 
 /// The key of the idempotency record of an upload's completion. No client or node key has this prefix.
-pub(super) fn completion(upload: ContentId) -> String {
+pub(super) fn completion_key(upload: ContentId) -> String {
     format!("p:{upload}")
 }
 
 /// The key of an operation's idempotency record. Each access key has its own namespace, separate from that of its
 /// user's sessions.
-pub(super) fn name(key: Option<AccessKey>, id: &str) -> String {
+pub(super) fn record_key(key: Option<AccessKey>, id: &str) -> String {
     key.map_or_else(|| id.to_owned(), |key| format!("k:{key}:{id}"))
 }
 
 /// The stored form of a command's result.
-pub(super) fn keep(answer: &CommandResult, user: UserId, command: &Command) -> Kept {
-    let entry = match (answer, Said::by(command)) {
-        (Ok(Outcome::Stat(stat)), Some(said)) => keep_entry(stat, user, &said),
+pub(super) fn to_stored(result: &CommandResult, user: UserId, command: &Command) -> StoredResult {
+    let entry = match (result, RequestFields::of(command)) {
+        (Ok(Outcome::Stat(stat)), Some(request)) => to_stored_entry(stat, user, &request),
         _ => None,
     };
-    entry.map_or_else(|| Kept::Whole(answer.clone()), |entry| Kept::Entry(Box::new(entry)))
+    entry.map_or_else(|| StoredResult::Whole(result.clone()), |entry| StoredResult::Entry(Box::new(entry)))
 }
 
 /// `None` if the `Stat` could not be rebuilt from the compact form.
-fn keep_entry(stat: &Stat, user: UserId, said: &Said<'_>) -> Option<KeptEntry> {
-    if stat.posix.is_some() || stat.lock.as_ref().is_some_and(|lock| lock.shared || !said.lock) {
+fn to_stored_entry(stat: &Stat, user: UserId, request: &RequestFields<'_>) -> Option<StoredResultEntry> {
+    if stat.posix.is_some() || stat.lock.as_ref().is_some_and(|lock| lock.shared || !request.lock) {
         return None;
     }
-    let place = KeptPlace { owner: stat.owner_id, path: stat.path.clone() };
-    Some(KeptEntry {
+    let place = StoredResultLocation { owner: stat.owner_id, path: stat.path.clone() };
+    Some(StoredResultEntry {
         file_id: stat.file_id,
         access: stat.access,
         created_at: stat.created_at,
         modified_at: (stat.modified_at != stat.created_at).then_some(stat.modified_at),
-        place: (!said.says_place(stat, user)).then_some(place),
-        content: stat.content.as_ref().map(|content| keep_content(content, said)),
-        lock: stat.lock.as_ref().map(|lock| KeptLock { fence: lock.fence, expires_at: lock.expires_at }),
+        place: (!request.has_location(stat, user)).then_some(place),
+        content: stat.content.as_ref().map(|content| to_stored_content(content, request)),
+        lock: stat.lock.as_ref().map(|lock| StoredResultLock { fence: lock.fence, expires_at: lock.expires_at }),
     })
 }
 
-fn keep_content(content: &ContentStat, said: &Said<'_>) -> KeptContent {
-    let told = ToldContent {
+fn to_stored_content(content: &ContentStat, request: &RequestFields<'_>) -> StoredResultContent {
+    let details = StoredContentDetails {
         size: content.size,
         sha256: content.sha256,
         content_type: content.content_type.clone(),
         attributes: content.attributes.clone(),
     };
     let uncounted = content.replicas.iter().filter(|replica| !replica.counts);
-    KeptContent {
+    StoredResultContent {
         version: content.version,
         content_id: content.content_id,
         extents: if content.extents == 1 { None } else { Some(content.extents) },
         servers: content.replicas.iter().map(|replica| replica.server_id).collect(),
         uncounted: uncounted.map(|replica| replica.server_id).collect(),
-        told: (!said.says_content(content)).then_some(told),
+        told: (!request.has_content(content)).then_some(details),
     }
 }
 
 /// Rebuilds the result for a retry, whose command is `command`.
-pub(super) fn answer(
+pub(super) fn original_result(
     store: &dyn ReadStore,
     user: UserId,
-    done: &Done,
+    record: &IdempotencyRecord,
     command: &Command,
 ) -> Result<CommandResult, Fault> {
-    match &done.kept {
-        Kept::Whole(answer) => Ok(answer.clone()),
-        Kept::Entry(entry) => {
-            let told = Said::by(command).map(|said| tell(store, user, entry, &said)).transpose()?.flatten();
+    match &record.kept {
+        StoredResult::Whole(original_result) => Ok(original_result.clone()),
+        StoredResult::Entry(entry) => {
+            let rebuilt = RequestFields::of(command)
+                .map(|request| rebuild_stat(store, user, entry, &request))
+                .transpose()?
+                .flatten();
             // Rebuilding should not fail, because the fingerprint shows that the request is the same.
-            Ok(told.map(|stat| Outcome::Stat(Box::new(stat))).ok_or_else(reused))
+            Ok(rebuilt.map(|stat| Outcome::Stat(Box::new(stat))).ok_or_else(key_reused))
         }
     }
 }
 
 /// The rejection of an idempotency key that was used for a different request.
-pub(super) fn reused() -> Rejection {
+pub(super) fn key_reused() -> Rejection {
     let detail = "this Idempotency-Key was used for another request: use a new key for each change";
     Rejection { kind: RejectionKind::IdempotencyKeyReused, detail: detail.to_owned() }
 }
 
 /// The rejection of an expired idempotency key. The outcome of any earlier attempt is unknown.
-pub(super) fn forgotten() -> Rejection {
+pub(super) fn record_expired() -> Rejection {
     let detail =
         "the idempotency record of this change has expired: check whether the change was made before you send it again";
     Rejection { kind: RejectionKind::OutcomeUnknown, detail: detail.to_owned() }
 }
 
 /// `None` if the request lacks a field that was not stored.
-fn tell(store: &dyn ReadStore, user: UserId, kept: &KeptEntry, said: &Said<'_>) -> Result<Option<Stat>, Fault> {
-    let (owner_id, path) = match (&kept.place, said.at) {
+fn rebuild_stat(
+    store: &dyn ReadStore,
+    user: UserId,
+    stored: &StoredResultEntry,
+    request: &RequestFields<'_>,
+) -> Result<Option<Stat>, Fault> {
+    let (owner_id, path) = match (&stored.place, request.at) {
         (Some(place), _) => (place.owner, place.path.clone()),
         (None, Some(at)) => {
             let owner = match &at.owner {
@@ -183,16 +198,16 @@ fn tell(store: &dyn ReadStore, user: UserId, kept: &KeptEntry, said: &Said<'_>) 
         }
         (None, None) => return Ok(None),
     };
-    let content = match &kept.content {
+    let content = match &stored.content {
         None => None,
-        Some(content) => match tell_content(content, said) {
+        Some(content) => match rebuild_content(content, request) {
             Some(content) => Some(content),
             None => return Ok(None),
         },
     };
     // Usernames never change, so they need not be stored.
-    let mut names = Describer::new(store);
-    let lock = match &kept.lock {
+    let mut names = EntryDescriber::new(store);
+    let lock = match &stored.lock {
         None => None,
         Some(lock) => Some(LockStat {
             owner: names.username(user)?,
@@ -207,13 +222,13 @@ fn tell(store: &dyn ReadStore, user: UserId, kept: &KeptEntry, said: &Said<'_>) 
         }),
     };
     Ok(Some(Stat {
-        file_id: kept.file_id,
+        file_id: stored.file_id,
         path,
         owner: names.username(owner_id)?,
         owner_id,
-        access: kept.access,
-        created_at: kept.created_at,
-        modified_at: kept.modified_at.unwrap_or(kept.created_at),
+        access: stored.access,
+        created_at: stored.created_at,
+        modified_at: stored.modified_at.unwrap_or(stored.created_at),
         content,
         lock,
         implicit: false,
@@ -221,9 +236,9 @@ fn tell(store: &dyn ReadStore, user: UserId, kept: &KeptEntry, said: &Said<'_>) 
     }))
 }
 
-fn tell_content(kept: &KeptContent, said: &Said<'_>) -> Option<ContentStat> {
-    let (size, sha256, content_type, attributes) = match (&kept.told, said.content) {
-        (Some(told), _) => (told.size, told.sha256, &told.content_type, &told.attributes),
+fn rebuild_content(stored: &StoredResultContent, request: &RequestFields<'_>) -> Option<ContentStat> {
+    let (size, sha256, content_type, attributes) = match (&stored.told, request.content) {
+        (Some(details), _) => (details.size, details.sha256, &details.content_type, &details.attributes),
         (None, Some(new)) => (new.size, Some(new.sha256), &new.content_type, &new.attributes),
         (None, None) => return None,
     };
@@ -231,17 +246,17 @@ fn tell_content(kept: &KeptContent, said: &Said<'_>) -> Option<ContentStat> {
         server_id,
         epoch: Epoch(0),
         copy_id: CopyId(0),
-        counts: !kept.uncounted.contains(&server_id),
+        counts: !stored.uncounted.contains(&server_id),
     };
     Some(ContentStat {
-        version: kept.version,
+        version: stored.version,
         size,
         sha256,
         content_type: content_type.clone(),
-        content_id: kept.content_id,
-        extents: kept.extents.unwrap_or(1),
+        content_id: stored.content_id,
+        extents: stored.extents.unwrap_or(1),
         blob_id: BlobId(0),
-        replicas: kept.servers.iter().copied().map(replica).collect(),
+        replicas: stored.servers.iter().copied().map(replica).collect(),
         attributes: attributes.clone(),
     })
 }

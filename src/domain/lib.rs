@@ -3,8 +3,8 @@
 //! This crate is pure and synchronous. It must not use async, I/O, clocks, randomness, logging, floating point or hash
 //! maps: time and new ids arrive as arguments, so that every replica that applies the same log stores the same bytes.
 //!
-//! Start with [`apply()`], which runs one [`Command`]. [`query`] reads the state, [`plan()`] derives repair work from it,
-//! and [`check()`] verifies its invariants.
+//! Start with [`apply()`], which runs one [`Command`]. [`query`] reads the state, [`plan()`] derives repair work from
+//! it, and [`check()`] verifies its invariants.
 //!
 //! Later releases may add fields and variants to rows, commands and query results. Match them with `..` and `_`.
 
@@ -39,6 +39,7 @@ pub mod response;
 pub mod restored;
 mod row_cache;
 pub mod rows;
+mod rule_error;
 mod rules;
 pub mod safe_mode;
 #[doc(hidden)]
@@ -47,7 +48,6 @@ mod scope;
 mod segments;
 #[doc(hidden)]
 pub mod simulation;
-mod stop;
 pub mod store;
 mod tables;
 pub mod terms;
@@ -56,19 +56,19 @@ pub use apply::apply;
 pub use check::check;
 pub use client::{ClientInfo, ClientRequest, PolicyHeader, RequestOrigin};
 pub use command::Command;
-pub use fingerprint::{Asked, PolicyAsked};
+pub use fingerprint::{FingerprintInput, PolicyUpdate};
 pub use memory::MemoryStore;
-pub use overlay::Overlay;
+pub use overlay::StoreOverlay;
 pub use permit::Permit;
 pub use plan::plan;
-pub use proposal::{Admitted, LogEntry, Proposal, Stamped, admit, check_frame, stamp};
-pub use response::{CommandResult, Outcome, Rejection, RejectionKind, decode_answer, encode_answer};
+pub use proposal::{AdmittedProposal, LogEntry, Proposal, StampedProposal, admit, check_frame, stamp};
+pub use response::{CommandResult, Outcome, Rejection, RejectionKind, decode_result, encode_result};
 pub use ringmaster_types::ids::*;
-pub use ringmaster_types::{CopySum, FilePath, Generation, PathError, Relation, Schema, ids, path};
+pub use ringmaster_types::{CopySum, FilePath, Generation, GenerationRelation, PathError, Schema, ids, path};
 use ringmaster_types::{injected_bug, record};
 pub use rules::is_bucket_name;
 pub use rules::limits::min_extent_bytes;
-pub use rules::reach::NOT_BY_KEY;
+pub use rules::resolve::ACCESS_KEY_NOT_ALLOWED;
 pub use rules::slices_digest;
-pub use scope::{Scope, Scoped};
+pub use scope::{AccessScope, ScopedStore};
 pub use store::{Fault, ReadStore, Store, Table};

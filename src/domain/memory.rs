@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::{Fault, ReadStore, Scope, Store, Table, store::Row};
+use super::{AccessScope, Fault, ReadStore, Store, Table, store::Row};
 
 /// Every table as a `BTreeMap`. Two stores are equal when all their rows are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl ReadStore for MemoryStore {
         Ok(rows.range::<[u8], _>(range).take(limit).map(|(key, value)| (key.clone(), value.clone())).collect())
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         None
     }
 }

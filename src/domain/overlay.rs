@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 use super::{
-    Fault, ReadStore, Scope, Store, Table,
+    AccessScope, Fault, ReadStore, Store, Table,
     store::{CommandWork, Row},
 };
 
@@ -17,13 +17,13 @@ const MAX_STEP: usize = 1024;
 const MIN_STEP: usize = 16;
 
 /// Reads see the base with this overlay's own changes over it.
-pub struct Overlay<'a> {
+pub struct StoreOverlay<'a> {
     base: &'a dyn ReadStore,
     /// `None` is a deletion.
     changes: BTreeMap<Table, BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
 }
 
-impl<'a> Overlay<'a> {
+impl<'a> StoreOverlay<'a> {
     pub fn new(base: &'a dyn ReadStore) -> Self {
         Self { base, changes: BTreeMap::new() }
     }
@@ -57,7 +57,7 @@ impl<'a> Overlay<'a> {
     }
 }
 
-impl ReadStore for Overlay<'_> {
+impl ReadStore for StoreOverlay<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         match self.changes.get(&table).and_then(|rows| rows.get(key)) {
             Some(value) => Ok(value.clone()),
@@ -122,12 +122,12 @@ impl ReadStore for Overlay<'_> {
         self.base.work()
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.base.scope()
     }
 }
 
-impl Store for Overlay<'_> {
+impl Store for StoreOverlay<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         self.set(table, key, Some(value.to_vec()));
         Ok(())

@@ -1,7 +1,7 @@
 //! The actions that an S3 request performs on a bucket. The permit accompanies every read and proposal of the request,
 //! so that it is authorised on the same state that it reads or changes.
 
-use super::iam::{Action, Context};
+use super::iam::{Action, ConditionContext};
 use super::record::declare::record;
 use super::rows::VersionId;
 use super::{FileId, UserId};
@@ -17,9 +17,9 @@ record! {
         pub version: Option<VersionId> = 4,
         /// All must be allowed. The first is the request's own action; the others come from its headers.
         pub actions: Vec<Action> = 5,
-        /// The values for a policy's conditions. The owner's requests omit them if the bucket has no policy, which keeps
-        /// their log entries small.
-        pub context: Option<Context> = 6,
+        /// The values for a policy's conditions. The owner's requests omit them if the bucket has no policy, which
+        /// keeps their log entries small.
+        pub context: Option<ConditionContext> = 6,
         /// The request runs as the owner, confined to the bucket, because the requester's own rights do not cover it.
         pub is_delegated: bool = 7,
     }

@@ -3,12 +3,12 @@
 //! These functions are pure. The node that handles a write runs them on its view of the state and its own writes in
 //! flight. The choice only affects balance; `apply` checks the requirements at commit.
 //!
-//! A file must survive the loss of a zone (a rack, a room, a power line) or of a machine. Its copies are therefore spread by
-//! zone, then by machine, then by disk: see [`spread`].
+//! A file must survive the loss of a zone (a rack, a room, a power line) or of a machine. Its copies are therefore
+//! spread by zone, then by machine, then by disk: see [`spread`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::rows::{Server, ServerState, Tally};
+use super::rows::{ReplicaTally, Server, ServerState};
 use super::terms::Policy;
 use super::{Fault, ReadStore, ServerId, tables};
 
@@ -28,8 +28,8 @@ pub fn machines<'a>(servers: impl IntoIterator<Item = &'a Server>) -> BTreeSet<&
     servers.into_iter().map(Server::machine).collect()
 }
 
-/// The number of machines that must hold a new extent. A restore needs only one: the backup keeps the data, and the policy
-/// that it brings may be that of a larger cluster and cannot be changed until the restore ends.
+/// The number of machines that must hold a new extent. A restore needs only one: the backup keeps the data, and the
+/// policy that it brings may be that of a larger cluster and cannot be changed until the restore ends.
 pub(crate) fn required_machines(store: &dyn ReadStore, policy: &Policy) -> Result<usize, Fault> {
     let required = usize::try_from(policy.required_machines()).unwrap_or(usize::MAX);
     let is_waived = required > 1 && tables::restore(store)?.is_some_and(|restore| !restore.done);
@@ -38,12 +38,12 @@ pub(crate) fn required_machines(store: &dyn ReadStore, policy: &Policy) -> Resul
 
 /// The failure domains of a file server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Location<'a> {
+pub struct ServerLocation<'a> {
     pub zone: &'a str,
     pub machine: &'a str,
 }
 
-impl<'a> Location<'a> {
+impl<'a> ServerLocation<'a> {
     pub fn of(server: &'a Server) -> Self {
         Self { zone: &server.zone, machine: server.machine() }
     }
@@ -51,7 +51,7 @@ impl<'a> Location<'a> {
 
 /// The measure by which file servers are balanced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LevelBy {
+pub enum BalanceMetric {
     /// Every server is the primary of the same number of files.
     #[default]
     Files,
@@ -59,9 +59,9 @@ pub enum LevelBy {
     Room,
 }
 
-impl LevelBy {
-    /// The relative size of a server's share. `usable` has the bytes that servers store plus their free space, which is less
-    /// than the capacity on a disk with other data. The capacity stands in for a missing entry.
+impl BalanceMetric {
+    /// The relative size of a server's share. `usable` has the bytes that servers store plus their free space, which is
+    /// less than the capacity on a disk with other data. The capacity stands in for a missing entry.
     pub fn weight(self, server: &Server, usable: &BTreeMap<ServerId, u64>) -> u64 {
         match self {
             Self::Files => 1,
@@ -75,15 +75,16 @@ pub(crate) fn load(count: u64, weight: u64) -> u128 {
     (u128::from(count) << u64::BITS) / u128::from(weight.max(1))
 }
 
-/// Keeps backups off a small server once it holds its share of all copies. By ring order alone it would get as many as its
-/// predecessor has primaries, whatever its size.
-pub(crate) struct Shares {
+/// Keeps backups off a small server once it holds its share of all copies. By ring order alone it would get as many as
+/// its predecessor has primaries, whatever its size.
+pub(crate) struct CopyShareLimit {
     largest_weight: u64,
-    /// The [`load`] from which a small server is passed over: a tenth above the mean, so that the ring order usually holds.
+    /// The [`load`] from which a small server is passed over: a tenth above the mean, so that the ring order usually
+    /// holds.
     limit: u128,
 }
 
-impl Shares {
+impl CopyShareLimit {
     /// Takes the number of copies and the weight of each eligible server.
     pub(crate) fn of(servers: impl IntoIterator<Item = (u64, u64)>) -> Self {
         let (mut copies, mut weights, mut largest_weight) = (0_u64, 0_u64, 0);
@@ -97,8 +98,8 @@ impl Shares {
         Self { largest_weight, limit: mean.saturating_add(mean / 10) }
     }
 
-    /// The key by which candidates for a backup are sorted, stably: 0 if the server may hold `copies`, otherwise its load.
-    /// Servers within a fifth of the largest may hold any number, so equal weights leave the ring order as it is.
+    /// The key by which candidates for a backup are sorted, stably: 0 if the server may hold `copies`, otherwise its
+    /// load. Servers within a fifth of the largest may hold any number, so equal weights leave the ring order as it is.
     pub(crate) fn excess(&self, copies: u64, weight: u64) -> u128 {
         if weight >= self.largest_weight - self.largest_weight / 5 {
             return 0;
@@ -113,7 +114,7 @@ const MAX_LEAD: u64 = 16;
 
 /// A file server as placement sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Candidate {
+pub struct PlacementCandidate {
     pub server_id: ServerId,
     /// Up; not down and not draining.
     pub up: bool,
@@ -129,9 +130,9 @@ pub struct Candidate {
     pub machine: String,
 }
 
-impl Candidate {
-    pub fn of(server: &Server, by: LevelBy) -> Self {
-        let Tally { primaries, backups, bytes, .. } = server.expected();
+impl PlacementCandidate {
+    pub fn of(server: &Server, by: BalanceMetric) -> Self {
+        let ReplicaTally { primaries, backups, bytes, .. } = server.expected_tally();
         Self {
             weight: by.weight(server, &BTreeMap::new()),
             server_id: server.server_id,
@@ -149,7 +150,7 @@ impl Candidate {
 
 /// Copies that were placed on a server and are not committed yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct InFlight {
+pub struct InFlightPlacements {
     pub primaries: u64,
     /// Primaries and backups.
     pub copies: u64,
@@ -170,44 +171,47 @@ pub struct InFlight {
 /// `previous_primary` is the primary of the preceding small file. It is chosen again while its lead is small, so that
 /// small files are batched into one call and one sync.
 pub fn choose(
-    members: &[Candidate],
+    members: &[PlacementCandidate],
     copies: u32,
-    in_flight: &BTreeMap<ServerId, InFlight>,
+    in_flight: &BTreeMap<ServerId, InFlightPlacements>,
     excluded: &BTreeSet<ServerId>,
     size_hint: u64,
-    near: Option<ServerId>,
+    previous_primary: Option<ServerId>,
 ) -> Option<Vec<ServerId>> {
-    let flying = |server: &Candidate| in_flight.get(&server.server_id).copied().unwrap_or_default();
-    let is_eligible = |server: &&Candidate| {
+    let pending = |server: &PlacementCandidate| in_flight.get(&server.server_id).copied().unwrap_or_default();
+    let is_eligible = |server: &&PlacementCandidate| {
         server.up
             && !server.full
             && !excluded.contains(&server.server_id)
             && (server.capacity == 0
-                || server.bytes.saturating_add(flying(server).bytes).saturating_add(size_hint) <= server.capacity)
+                || server.bytes.saturating_add(pending(server).bytes).saturating_add(size_hint) <= server.capacity)
     };
     let (start, _) =
         members.iter().enumerate().filter(|(_, server)| is_eligible(server)).min_by_key(|(_, server)| {
-            let flying = flying(server);
+            let pending = pending(server);
             let load = |count: u64| load(count, server.weight);
-            let primaries = server.primaries.saturating_add(flying.primaries);
-            let lead = if near == Some(server.server_id) { (primaries / 64).min(MAX_LEAD) } else { 0 };
+            let primaries = server.primaries.saturating_add(pending.primaries);
+            let lead = if previous_primary == Some(server.server_id) { (primaries / 64).min(MAX_LEAD) } else { 0 };
             (
                 load(primaries - lead),
-                load(server.primaries.saturating_add(server.backups).saturating_add(flying.copies)),
-                load(server.bytes.saturating_add(flying.bytes)),
+                load(server.primaries.saturating_add(server.backups).saturating_add(pending.copies)),
+                load(server.bytes.saturating_add(pending.bytes)),
                 server.server_id,
             )
         })?;
     let wanted = usize::try_from(copies.max(1)).unwrap_or(usize::MAX);
-    let mut ring: Vec<&Candidate> = members[start..].iter().chain(&members[..start]).filter(is_eligible).collect();
-    let held =
-        |server: &Candidate| server.primaries.saturating_add(server.backups).saturating_add(flying(server).copies);
+    let mut ring: Vec<&PlacementCandidate> =
+        members[start..].iter().chain(&members[..start]).filter(is_eligible).collect();
+    let held = |server: &PlacementCandidate| {
+        server.primaries.saturating_add(server.backups).saturating_add(pending(server).copies)
+    };
     if ring.iter().any(|server| server.weight != members[start].weight) {
-        let shares = Shares::of(ring.iter().map(|server| (held(server), server.weight)));
+        let shares = CopyShareLimit::of(ring.iter().map(|server| (held(server), server.weight)));
         ring[1..].sort_by_cached_key(|server| shares.excess(held(server).saturating_add(1), server.weight));
     }
-    let located =
-        ring.into_iter().map(|server| (server.server_id, Location { zone: &server.zone, machine: &server.machine }));
+    let located = ring
+        .into_iter()
+        .map(|server| (server.server_id, ServerLocation { zone: &server.zone, machine: &server.machine }));
     Some(spread(located, [], wanted))
 }
 
@@ -221,8 +225,8 @@ pub fn choose(
 ///
 /// So the result starts with exactly one server of each machine that is not taken.
 pub fn spread<'a>(
-    servers: impl IntoIterator<Item = (ServerId, Location<'a>)>,
-    taken: impl IntoIterator<Item = Location<'a>>,
+    servers: impl IntoIterator<Item = (ServerId, ServerLocation<'a>)>,
+    taken: impl IntoIterator<Item = ServerLocation<'a>>,
     limit: usize,
 ) -> Vec<ServerId> {
     let (mut zones, mut machines): (BTreeSet<&str>, BTreeSet<&str>) =
@@ -246,20 +250,20 @@ pub fn spread<'a>(
 }
 
 /// [`spread`] by zone alone.
-pub fn apart<'a>(
+pub fn spread_by_zone<'a>(
     servers: impl IntoIterator<Item = (ServerId, &'a str)>,
     taken: impl IntoIterator<Item = &'a str>,
 ) -> Vec<ServerId> {
-    let located = |zone| Location { zone, machine: "" };
+    let located = |zone| ServerLocation { zone, machine: "" };
     spread(servers.into_iter().map(|(id, zone)| (id, located(zone))), taken.into_iter().map(located), usize::MAX)
 }
 
-/// The ring in the order in which copies follow it: the servers of each zone, and of each machine, lie as evenly as possible
-/// between the others, so that every server backs up as few others as possible. With one zone and one server per machine, or
-/// only one machine, the order is unchanged.
-pub(crate) fn alternating(ring: Vec<ServerId>, servers: &[Server]) -> Vec<ServerId> {
-    let locations: BTreeMap<ServerId, Location<'_>> =
-        servers.iter().map(|server| (server.server_id, Location::of(server))).collect();
+/// The ring in the order in which copies follow it: the servers of each zone, and of each machine, lie as evenly as
+/// possible between the others, so that every server backs up as few others as possible. With one zone and one server
+/// per machine, or only one machine, the order is unchanged.
+pub(crate) fn interleaved_ring(ring: Vec<ServerId>, servers: &[Server]) -> Vec<ServerId> {
+    let locations: BTreeMap<ServerId, ServerLocation<'_>> =
+        servers.iter().map(|server| (server.server_id, ServerLocation::of(server))).collect();
     let location = |id: ServerId| locations.get(&id).copied().unwrap_or_default();
     // Machines are ranked by their first server, so that their names do not affect the order.
     let mut first: BTreeMap<&str, ServerId> = BTreeMap::new();

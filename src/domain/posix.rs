@@ -4,11 +4,12 @@
 use std::ops::Range;
 
 use super::record::declare::{numbered, record};
-use super::record::{Payload, Value, Wire, Writer};
+use super::record::{FieldPayload, RecordValue, RecordWriter, WireType};
 use super::terms::NewExtent;
 use super::{Fault, FileId, Version, WallTime};
 
-/// The most writes and holes in one patch. Each rewrites one path of the content's tree, about 60 rows in a fragmented file.
+/// The most writes and holes in one patch. Each rewrites one path of the content's tree, about 60 rows in a fragmented
+/// file.
 pub const MAX_PATCH_RANGES: usize = 16;
 /// The most data in one patch, which is stored as one blob.
 pub const MAX_PATCH_BYTES: u64 = 64 << 20;
@@ -23,29 +24,29 @@ pub const DRAFT_MS: u64 = 10 * 60_000;
 
 /// Nanoseconds since the Unix epoch: the years 1678 to 2261.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Nanos(pub i64);
+pub struct UnixNanos(pub i64);
 
-impl From<WallTime> for Nanos {
+impl From<WallTime> for UnixNanos {
     fn from(time: WallTime) -> Self {
         Self(i64::try_from(time.0).unwrap_or(i64::MAX).saturating_mul(1_000_000))
     }
 }
 
-impl Nanos {
+impl UnixNanos {
     /// `None` before 1970.
     pub(crate) fn to_wall(self) -> Option<WallTime> {
         u64::try_from(self.0).ok().map(|nanos| WallTime(nanos / 1_000_000))
     }
 }
 
-impl Value for Nanos {
-    const WIRE: Wire = u64::WIRE;
+impl RecordValue for UnixNanos {
+    const WIRE: WireType = u64::WIRE;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         self.0.cast_unsigned().put(out);
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         u64::take(payload).map(|bits| Self(bits.cast_signed()))
     }
 }
@@ -66,16 +67,16 @@ numbered! {
 
 record! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Posix as "POSIX attributes" {
+    pub struct PosixAttributes as "POSIX attributes" {
         pub kind: InodeKind = 1,
         /// The twelve permission bits. Where this or an id is `None`, the client chooses.
         pub mode: Option<u32> = 2,
         pub uid: Option<u32> = 3,
         pub gid: Option<u32> = 4,
         pub rdev: u32 = 5,
-        pub atime: Nanos = 6,
-        pub mtime: Nanos = 7,
-        pub ctime: Nanos = 8,
+        pub atime: UnixNanos = 6,
+        pub mtime: UnixNanos = 7,
+        pub ctime: UnixNanos = 8,
         /// The version that the kind and the times describe; 0 for a directory. See `Entry::posix`.
         pub version: Version = 9,
     }
@@ -88,9 +89,9 @@ record! {
         pub mode: Option<u32> = 1,
         pub uid: Option<u32> = 2,
         pub gid: Option<u32> = 3,
-        pub atime: Option<Nanos> = 4,
-        pub mtime: Option<Nanos> = 5,
-        pub ctime: Option<Nanos> = 6,
+        pub atime: Option<UnixNanos> = 4,
+        pub mtime: Option<UnixNanos> = 5,
+        pub ctime: Option<UnixNanos> = 6,
     }
 }
 
@@ -100,9 +101,9 @@ record! {
     pub struct Inode as "inode" {
         pub file_id: FileId = 1,
         pub name: String = 2,
-        pub posix: Posix = 3,
+        pub posix: PosixAttributes = 3,
         pub size: u64 = 4,
-        /// See `Lineage::origin`; 0 for a directory.
+        /// See `PatchLineage::origin`; 0 for a directory.
         pub origin: Version = 5,
         pub writable: bool = 6,
         pub has_properties: bool = 7,
@@ -137,7 +138,7 @@ impl ByteRange {
 record! {
     /// A change of some bytes. The fields take effect in their order.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub struct Edit as "edit" {
+    pub struct ContentEdit as "edit" {
         /// The new size, smaller or larger.
         pub truncate: Option<u64> = 1,
         /// Ranges that become zeros. They do not extend the content.

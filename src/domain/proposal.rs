@@ -10,7 +10,7 @@
 use super::command::{Command, Delete, Patch, PatchDraft};
 use super::record::declare::record;
 use super::record::wire::{push_varint, take_varint};
-use super::record::{self, Field, Record, Schema, Wire, Writer, bad};
+use super::record::{self, Record, RecordField, RecordWriter, Schema, WireType, bad};
 use super::terms::Operation;
 use super::{AccessKey, ClientInfo, ClusterTime, Fault, Permit, Sha256, WallTime};
 
@@ -18,9 +18,9 @@ use super::{AccessKey, ClientInfo, ClusterTime, Fault, Permit, Sha256, WallTime}
 pub const MAX_ROWS: usize = 1000;
 /// A generous estimate of the rows that a user's command changes: the entry, its name, counters above it, the
 /// idempotency record and its expiry.
-const ROWS: usize = 8;
+const BASE_ROWS: usize = 8;
 /// The estimate grows by one row per this many bytes of the proposal.
-const BYTES_OF_ROW: usize = 32;
+const BYTES_PER_ROW: usize = 32;
 /// The rows of one path through the tree of a heavily patched file.
 const ROWS_OF_RANGE: usize = 60;
 
@@ -36,7 +36,7 @@ record! {
 
 /// One proposal of an entry, with the times of the entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stamped {
+pub struct StampedProposal {
     pub at: ClusterTime,
     pub wall: WallTime,
     pub proposal: Proposal,
@@ -49,8 +49,8 @@ record! {
         pub operation: Option<Operation> = 1,
         /// The access key of the request, whose scope limits the command. `None` for a logged-in user or a node.
         pub key: Option<AccessKey> = 2,
-        /// SHA-256 of the user's login token. The command is refused if that session has ended. `None` for a program or a
-        /// node.
+        /// SHA-256 of the user's login token. The command is refused if that session has ended. `None` for a program or
+        /// a node.
         pub session: Option<Sha256> = 3,
         /// The actions that an S3 request performs on its bucket. The command is rejected unless they are still
         /// allowed. A proposal with a permit and without a key is anonymous.
@@ -61,24 +61,24 @@ record! {
     }
 }
 
-impl From<Stamped> for LogEntry {
+impl From<StampedProposal> for LogEntry {
     /// An entry with this proposal alone.
-    fn from(Stamped { at, wall, proposal }: Stamped) -> Self {
+    fn from(StampedProposal { at, wall, proposal }: StampedProposal) -> Self {
         Self { at, wall, proposals: vec![proposal] }
     }
 }
 
 impl LogEntry {
     /// The proposals as they are applied, one after the other.
-    pub fn into_stamped(self) -> impl Iterator<Item = Stamped> {
+    pub fn into_stamped(self) -> impl Iterator<Item = StampedProposal> {
         let Self { at, wall, proposals } = self;
-        proposals.into_iter().map(move |proposal| Stamped { at, wall, proposal })
+        proposals.into_iter().map(move |proposal| StampedProposal { at, wall, proposal })
     }
 
     /// The bytes of a log entry of a cluster with this schema.
     pub fn encode(&self, schema: Schema) -> Vec<u8> {
-        let mut out = Writer::new(frame(schema));
-        record::Message::write_fields(self, &mut out);
+        let mut out = RecordWriter::new(frame(schema));
+        record::RecordMessage::write_fields(self, &mut out);
         out.finish().0
     }
 
@@ -100,10 +100,10 @@ impl Proposal {
     /// # Errors
     /// When the proposal needs a later schema. The message says what to do.
     pub fn encode_for(&self, schema: Schema) -> Result<Vec<u8>, Fault> {
-        let mut out = Writer::new(Self::envelope());
-        record::Message::write_fields(self, &mut out);
+        let mut out = RecordWriter::new(Self::envelope());
+        record::RecordMessage::write_fields(self, &mut out);
         let (bytes, needs) = out.finish();
-        taken_by(schema, needs)?;
+        check_schema(schema, needs)?;
         Ok(bytes)
     }
 
@@ -121,7 +121,7 @@ impl Proposal {
 
 /// The properties of a validated proposal that the leader needs for batching.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Admitted {
+pub struct AdmittedProposal {
     /// The minimum schema in the frame of the proposal's log entry.
     pub schema: Schema,
     /// An estimated upper bound of the rows that the proposal changes.
@@ -134,25 +134,25 @@ pub struct Admitted {
 ///
 /// # Errors
 /// When the proposal is malformed or needs a later schema. It must not enter the log then.
-pub fn admit(proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
+pub fn admit(proposal: &[u8], schema: Schema) -> Result<AdmittedProposal, Fault> {
     let (Proposal { command, .. }, needs) = record::read::<Proposal>(Proposal::message_of(proposal)?)?;
     if !matches!(command, Command::RaiseSchema(_)) {
-        taken_by(schema, needs)?;
+        check_schema(schema, needs)?;
     }
     let rows = match &command {
         Command::Patch(Patch { edit, .. }) | Command::PatchDraft(PatchDraft { edit, .. }) => {
             MAX_ROWS.min(ROWS_OF_RANGE * (edit.writes.len() + edit.holes.len()).max(1))
         }
-        command if works_off(command) => MAX_ROWS,
-        _ => ROWS + proposal.len() / BYTES_OF_ROW,
+        command if is_bulk_command(command) => MAX_ROWS,
+        _ => BASE_ROWS + proposal.len() / BYTES_PER_ROW,
     };
-    let frees_room = command.is_taken_while_full()
+    let allowed_when_full = command.is_taken_while_full()
         || matches!(&command, Command::DeleteObject(delete) if delete.never_adds_marker());
-    Ok(Admitted { schema: schema.max(needs), rows, frees_room })
+    Ok(AdmittedProposal { schema: schema.max(needs), rows, frees_room: allowed_when_full })
 }
 
 /// Whether a command can change as many rows as a whole entry may, regardless of its encoded size.
-const fn works_off(command: &Command) -> bool {
+const fn is_bulk_command(command: &Command) -> bool {
     matches!(
         command,
         Command::AddPieces(_)
@@ -178,17 +178,17 @@ pub fn stamp<'a>(
     proposals: impl Iterator<Item = &'a [u8]>,
     schema: Schema,
 ) -> Result<Vec<u8>, Fault> {
-    let mut out = Writer::new(frame(schema));
+    let mut out = RecordWriter::new(frame(schema));
     at.write(1, &mut out);
     wall.write(2, &mut out);
     for proposal in proposals {
-        out.key(3, Wire::Bytes);
+        out.key(3, WireType::Bytes);
         out.bytes(Proposal::message_of(proposal)?);
     }
     Ok(out.finish().0)
 }
 
-fn taken_by(schema: Schema, needs: Schema) -> Result<(), Fault> {
+fn check_schema(schema: Schema, needs: Schema) -> Result<(), Fault> {
     if needs <= schema {
         return Ok(());
     }

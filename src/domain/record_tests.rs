@@ -27,28 +27,30 @@ mod versions;
 use std::fmt::{Debug, Write as _};
 use std::path::Path;
 
-use self::versions::{extent, place};
+use self::versions::{extent, extent_at};
 use crate::record::*;
-use crate::response::{Access, ContentStat, LockStat, ReplicaStat, Stat};
+use crate::response::{AccessLevel, ContentStat, LockStat, ReplicaStat, Stat};
 use crate::rows::{
-    Children, ClusterInfo, Cursor, Entry, EntryKind, Garbage, GrantRow, Hold, Lock, Nothing, Number, Placement, Repair,
-    RepairReason, Restore, RingOrder, Span, Sweep, SweepKind, Token, User,
+    ChildCounts, ClusterInfo, CursorRow, EmptyRow, Entry, EntryKind, GarbageHold, GarbageRow, GrantRow, Lock,
+    NumberRow, Placement, QueuedRepair, RepairReason, RestoreProgress, RingOrder, SessionRow, SubtreeSpan, Sweep,
+    SweepKind, User,
 };
 use crate::terms::{
-    Etag, FileRef, LockProof, NewContent, NewHome, Operation, PathRef, Policy, Precondition, Receipt, RestoredRow, Slot,
+    Etag, FileRef, LockProof, NewContent, Operation, PathRef, Policy, Precondition, Receipt, ReplicaSetChange,
+    ReplicaSlot, RestoredRow,
 };
 use crate::{
     BlobId, ClusterId, ClusterTime, Command, CommandResult, ContentId, CopyAt, CopyId, Epoch, ExtentAt, Fence, FileId,
     FilePath, HoldId, Incarnation, LockSeed, Outcome, Permission, Rejection, RejectionKind, Replica, Schema, ServerId,
-    ServerUuid, Sha256, Table, UserId, Version, WallTime, admit, check_frame, decode_answer, stamp,
+    ServerUuid, Sha256, Table, UserId, Version, WallTime, admit, check_frame, decode_result, stamp,
 };
 use crate::{LogEntry, Proposal, command};
 
-struct Golden {
+struct GoldenRecords {
     lines: String,
 }
 
-impl Golden {
+impl GoldenRecords {
     fn add<R: Record + PartialEq + Debug>(&mut self, name: &str, record: &R) {
         let bytes = record.to_bytes();
         assert_eq!(&R::from_bytes(&bytes).expect("what was written can be read"), record, "{name}");
@@ -59,8 +61,8 @@ impl Golden {
         self.add(&format!("command.{name}"), &Proposal::new(command));
     }
 
-    fn answer(&mut self, name: &str, answer: CommandResult) {
-        self.add(&format!("answer.{name}"), &answer);
+    fn result(&mut self, name: &str, result: CommandResult) {
+        self.add(&format!("answer.{name}"), &result);
     }
 }
 
@@ -136,7 +138,7 @@ fn stat(content: bool) -> Stat {
         path: path("/docs/plan"),
         owner: "ada".to_owned(),
         owner_id: UserId(1),
-        access: Access::Write,
+        access: AccessLevel::Write,
         created_at: WallTime(1),
         modified_at: WallTime(2),
         content: content.then(|| ContentStat {
@@ -166,26 +168,32 @@ fn stat(content: bool) -> Stat {
     }
 }
 
-fn rows(golden: &mut Golden) {
-    let directory = entry(EntryKind::Directory(Span { components: 2, bytes: 30 }));
+fn rows(golden: &mut GoldenRecords) {
+    let directory = entry(EntryKind::Directory(SubtreeSpan { components: 2, bytes: 30 }));
     golden.add("row.directory", &directory);
     golden.add("row.directory.implicit", &Entry { implicit: true, ..directory });
     versions::rows(golden);
     retention::rows(golden);
     properties::rows(golden);
-    golden.add("row.number", &Number(300));
-    golden.add("row.number.zero", &Number(0));
-    golden.add("row.nothing", &Nothing {});
-    golden.add("row.mark", &Cursor(vec![1, 2, 3]));
+    golden.add("row.number", &NumberRow(300));
+    golden.add("row.number.zero", &NumberRow(0));
+    golden.add("row.nothing", &EmptyRow {});
+    golden.add("row.mark", &CursorRow(vec![1, 2, 3]));
     golden.add("row.ring", &RingOrder(vec![ServerId(3), ServerId(1)]));
-    golden.add("row.placement", &Placement { at: place(), copy_id: CopyId(3) });
+    golden.add("row.placement", &Placement { at: extent_at(), copy_id: CopyId(3) });
     golden.add("row.grant.read", &GrantRow { permission: Permission::Read, waits: false });
     golden.add("row.grant.write", &GrantRow { permission: Permission::Write, waits: false });
     golden.add("row.grant.waits", &GrantRow { permission: Permission::Write, waits: true });
     golden.add("row.policy", &old_policy());
     golden.add("row.policy.rebalance", &Policy { extent_bytes: 0, part_min_bytes: 0, ..Policy::default() });
-    let sweep =
-        Sweep { since: ClusterTime(5), through: Some(place()), short: true, resting: true, again: false, mixed: false };
+    let sweep = Sweep {
+        since: ClusterTime(5),
+        through: Some(extent_at()),
+        short: true,
+        resting: true,
+        again: false,
+        mixed: false,
+    };
     golden.add("row.sweep", &sweep);
     golden.add("row.sweep.again", &Sweep { again: true, ..sweep });
     golden.add("row.sweep.mixed", &Sweep { mixed: true, ..sweep });
@@ -197,7 +205,7 @@ fn rows(golden: &mut Golden) {
     servers::rows(golden);
     golden.add(
         "row.garbage",
-        &Garbage {
+        &GarbageRow {
             since: ClusterTime(1),
             deleted_at: None,
             orphan_bytes: None,
@@ -207,7 +215,7 @@ fn rows(golden: &mut Golden) {
     );
     golden.add(
         "row.garbage.deleted",
-        &Garbage {
+        &GarbageRow {
             since: ClusterTime(1),
             deleted_at: Some(ClusterTime(0)),
             orphan_bytes: None,
@@ -215,9 +223,9 @@ fn rows(golden: &mut Golden) {
             needs_confirmation: false,
         },
     );
-    golden.add("row.repair.short", &Repair { reason: RepairReason::ShortWrite, since: ClusterTime(1) });
-    golden.add("row.repair.bad", &Repair { reason: RepairReason::BadCopy, since: ClusterTime(1) });
-    golden.add("row.hold", &Hold { since: ClusterTime(1), expires_at: ClusterTime(2) });
+    golden.add("row.repair.short", &QueuedRepair { reason: RepairReason::ShortWrite, since: ClusterTime(1) });
+    golden.add("row.repair.bad", &QueuedRepair { reason: RepairReason::BadCopy, since: ClusterTime(1) });
+    golden.add("row.hold", &GarbageHold { since: ClusterTime(1), expires_at: ClusterTime(2) });
     retention::restored(golden);
     accounts::rows(golden);
     groups::rows(golden);
@@ -228,7 +236,7 @@ fn rows(golden: &mut Golden) {
     secrets::rows(golden);
 }
 
-fn commands(golden: &mut Golden) {
+fn commands(golden: &mut GoldenRecords) {
     let user = UserId(1);
     let by_id = || FileRef::Id(FileId(12));
     let by_path = || FileRef::Path(at());
@@ -370,7 +378,7 @@ fn commands(golden: &mut Golden) {
         "server_full",
         Command::ServerFull(command::ServerFull { server_id: ServerId(1), epoch: Epoch(2), full: true }),
     );
-    upkeep(golden);
+    maintenance(golden);
     backup::records(golden);
     uploads::commands(golden);
     parts::commands(golden);
@@ -380,13 +388,13 @@ fn commands(golden: &mut Golden) {
     groups::commands(golden);
 }
 
-fn upkeep(golden: &mut Golden) {
+fn maintenance(golden: &mut GoldenRecords) {
     let receipt = Receipt { server_id: ServerId(2), epoch: Epoch(3), copy_id: CopyId(4), received_at: ClusterTime(5) };
-    let change = NewHome {
-        at: place(),
+    let change = ReplicaSetChange {
+        at: extent_at(),
         blob_id: BlobId(0xb10b),
         placement_rev: 6,
-        slots: vec![Slot::Kept(ServerId(1)), Slot::Made(receipt)],
+        slots: vec![ReplicaSlot::Kept(ServerId(1)), ReplicaSlot::Made(receipt)],
     };
     golden.command("rehome", Command::Rehome(command::Rehome { changes: vec![change] }));
     let copies = vec![CopyAt { server_id: ServerId(1), blob_id: BlobId(2), copy_id: CopyId(3) }];
@@ -406,21 +414,21 @@ fn upkeep(golden: &mut Golden) {
         Command::AdvanceSweep(command::AdvanceSweep {
             kind: SweepKind::Balance,
             since: ClusterTime(7),
-            through: Some(place()),
+            through: Some(extent_at()),
             done: true,
             short: true,
-            owed: vec![ContentId(3).start(), place()],
+            owed: vec![ContentId(3).start(), extent_at()],
         }),
     );
 }
 
-fn answers(golden: &mut Golden) {
-    golden.answer("done", Ok(Outcome::Done));
-    golden.answer("user", Ok(Outcome::User { user_id: UserId(1), username: "ada".to_owned(), admin: true }));
-    golden.answer("session", Ok(Outcome::Session { expires_at: WallTime(5) }));
-    golden.answer("stat.file", Ok(Outcome::Stat(Box::new(stat(true)))));
-    golden.answer("stat.directory", Ok(Outcome::Stat(Box::new(stat(false)))));
-    golden.answer(
+fn results(golden: &mut GoldenRecords) {
+    golden.result("done", Ok(Outcome::Done));
+    golden.result("user", Ok(Outcome::User { user_id: UserId(1), username: "ada".to_owned(), admin: true }));
+    golden.result("session", Ok(Outcome::Session { expires_at: WallTime(5) }));
+    golden.result("stat.file", Ok(Outcome::Stat(Box::new(stat(true)))));
+    golden.result("stat.directory", Ok(Outcome::Stat(Box::new(stat(false)))));
+    golden.result(
         "granted",
         Ok(Outcome::Granted {
             file_id: FileId(12),
@@ -429,10 +437,10 @@ fn answers(golden: &mut Golden) {
             group: false,
         }),
     );
-    golden.answer("locked", Ok(Outcome::Locked { file_id: FileId(12), fence: Fence(8), expires_at: WallTime(5) }));
-    golden.answer("server", Ok(Outcome::Server { server_id: ServerId(1), epoch: Epoch(2) }));
-    golden.answer("progress", Ok(Outcome::Progress { rows: 3, more: true }));
-    golden.answer("rehomed", Ok(Outcome::Rehomed { refused: vec![0, 300] }));
+    golden.result("locked", Ok(Outcome::Locked { file_id: FileId(12), fence: Fence(8), expires_at: WallTime(5) }));
+    golden.result("server", Ok(Outcome::Server { server_id: ServerId(1), epoch: Epoch(2) }));
+    golden.result("progress", Ok(Outcome::Progress { rows: 3, more: true }));
+    golden.result("rehomed", Ok(Outcome::Rehomed { refused: vec![0, 300] }));
     let kinds = [
         RejectionKind::InvalidRequest,
         RejectionKind::InvalidPath,
@@ -454,18 +462,18 @@ fn answers(golden: &mut Golden) {
         RejectionKind::ChangeUnderWay,
     ];
     for kind in kinds {
-        golden.answer(&format!("rejected.{kind:?}"), Err(Rejection { kind, detail: "why".to_owned() }));
+        golden.result(&format!("rejected.{kind:?}"), Err(Rejection { kind, detail: "why".to_owned() }));
     }
-    uploads::answers(golden);
+    uploads::results(golden);
 }
 
 #[test]
 fn records_keep_their_bytes() {
-    let mut golden = Golden { lines: String::new() };
+    let mut golden = GoldenRecords { lines: String::new() };
     rows(&mut golden);
     machines::records(&mut golden);
     commands(&mut golden);
-    answers(&mut golden);
+    results(&mut golden);
     safe_mode::records(&mut golden);
     folders::records(&mut golden);
     history::records(&mut golden);

@@ -7,9 +7,9 @@ use crate::id_floor::raise;
 use crate::ids::MAX_ID;
 use crate::record::Record as _;
 use crate::restored::GAP;
-use crate::rows::{Number, WrappedKey};
+use crate::rows::{NumberRow, WrappedKey};
 use crate::safe_mode::{self, SafeModeReason};
-use crate::tables::{self, Counter, keys};
+use crate::tables::{self, IdCounter, keys};
 use crate::{Epoch, Fault, ReadStore, Store, Table, WallTime};
 
 /// Epochs skipped per generation. A file server uses one per restart at most, so a million are never used up.
@@ -20,7 +20,7 @@ const EPOCH_GAP: u64 = 1_000_000;
 /// # Errors
 /// When the storage fails.
 pub fn generation_counter(store: &dyn ReadStore) -> Result<u32, Fault> {
-    let row: Option<Number> = tables::read(store, Table::Meta, keys::meta::GENERATION)?;
+    let row: Option<NumberRow> = tables::read(store, Table::Meta, keys::meta::GENERATION)?;
     u32::try_from(row.map_or(0, |row| row.0)).map_err(|_| Fault("the stored generation is out of range".to_owned()))
 }
 
@@ -43,7 +43,7 @@ pub fn begin_generation(
     // Should the clock be unusable, each generation still gets its own ids.
     let lost_floor = u64::from(counter).saturating_mul(2 * GAP);
     raise(store, wall, lost_floor)?;
-    if Counter::File.peek(store)?.max(lost_floor) > MAX_ID {
+    if IdCounter::File.peek(store)?.max(lost_floor) > MAX_ID {
         return Err(Fault(format!("no ids are left for generation {counter}")));
     }
     // The file servers are expected to be ahead of these records.
@@ -54,7 +54,7 @@ pub fn begin_generation(
         server.epoch = Epoch(server.epoch.0.saturating_add(steps * EPOCH_GAP));
         tables::put_server(store, &server)?;
     }
-    store.put(Table::Meta, keys::meta::GENERATION, &Number(counter.into()).to_bytes())?;
+    store.put(Table::Meta, keys::meta::GENERATION, &NumberRow(counter.into()).to_bytes())?;
     safe_mode::enter(store, reason, detail)?;
     Ok(distance)
 }
@@ -82,8 +82,8 @@ mod tests {
     #[test]
     fn each_generation_has_its_own_ids_even_without_a_clock() {
         let ids = |store: &MemoryStore| {
-            let next = |counter: Counter| counter.peek(store).expect("it is read");
-            (next(Counter::File), next(Counter::User), tables::last_fence(store).expect("it is read").0)
+            let next = |counter: IdCounter| counter.peek(store).expect("it is read");
+            (next(IdCounter::File), next(IdCounter::User), tables::last_fence(store).expect("it is read").0)
         };
         let first = recovered(MemoryStore::new(), 1).expect("it is recovered");
         let (file, user, fence) = ids(&first);

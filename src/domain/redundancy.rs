@@ -1,8 +1,8 @@
-//! The model of redundancy. It alone decides whether an extent can be read, how many failures it survives, what it lacks,
-//! and whether one of its copies may be dropped.
+//! The model of redundancy. It alone decides whether an extent can be read, how many failures it survives, what it
+//! lacks, and whether one of its copies may be dropped.
 //!
-//! It judges records against the file servers and the policy. It knows nothing about grace periods, queues or where a new
-//! copy should go; those belong to the planner.
+//! It judges records against the file servers and the policy. It knows nothing about grace periods, queues or where a
+//! new copy should go; those belong to the planner.
 //!
 //! All results derive from a [`Margin`], which is computed from the holders of an extent and the number of holders that
 //! a read needs. That number is 1 for copies, so another encoding only has to supply its own holders and number.
@@ -142,8 +142,8 @@ impl RedundancyModel {
     }
 
     /// The margin that the extent would have without the `excluded` servers.
-    pub fn margin_without(&self, extent: &Extent, away: &BTreeSet<ServerId>) -> Margin {
-        Margin::of_copies(self.holders(&extent.replicas).filter(|server| !away.contains(&server.server_id)))
+    pub fn margin_without(&self, extent: &Extent, excluded: &BTreeSet<ServerId>) -> Margin {
+        Margin::of_copies(self.holders(&extent.replicas).filter(|server| !excluded.contains(&server.server_id)))
     }
 
     /// The margin that good copies on these servers would give.
@@ -171,8 +171,8 @@ impl RedundancyModel {
 
     /// Whether a job may replace the recorded copies `old` by good copies on the servers `new`.
     ///
-    /// A drain is an operator's order, so it may give up a machine or zone for which no other server accepts files. It never
-    /// goes below `copies` disks or `min_copies` machines.
+    /// A drain is an operator's order, so it may give up a machine or zone for which no other server accepts files. It
+    /// never goes below `copies` disks or `min_copies` machines.
     pub fn may_replace(&self, old: &[Replica], new: &[ServerId]) -> bool {
         let (before, after) = (Margin::of_copies(self.holders(old)), self.margin_on(new));
         let mut dropped = self.holders(old).filter(|server| !new.contains(&server.server_id));
@@ -184,8 +184,8 @@ impl RedundancyModel {
         after.covers(before.weakest(Margin { disks: self.target.disks, machines, zones: self.writable.zones }))
     }
 
-    /// Whether a copy on `server` that the record does not name may be erased, because the recorded copies are sufficient
-    /// without it. Copies on the `suspect` servers are not relied on.
+    /// Whether a copy on `server` that the record does not name may be erased, because the recorded copies are
+    /// sufficient without it. Copies on the `suspect` servers are not relied on.
     pub fn may_erase(&self, extent: &Extent, server: ServerId, suspect: &BTreeSet<ServerId>) -> bool {
         let mut holders = self.holder_ids(&extent.replicas);
         // A server stores one copy of a blob, so a recorded copy there has already replaced the released one.
@@ -231,9 +231,9 @@ impl RedundancyModel {
 
     /// Whether moving a recorded copy to a server that accepts files would put the extent on more machines or zones.
     pub fn could_spread(&self, extent: &Extent) -> bool {
-        let named: Vec<ServerId> = extent.replicas.iter().map(|replica| replica.server_id).collect();
+        let recorded: Vec<ServerId> = extent.replicas.iter().map(|replica| replica.server_id).collect();
         let mut accepting = self.servers.values().filter(|server| server.is_eligible());
-        !self.is_spread(&named) && accepting.any(|server| self.spread_to(&named, server.server_id).is_some())
+        !self.is_spread(&recorded) && accepting.any(|server| self.spread_to(&recorded, server.server_id).is_some())
     }
 
     /// Whether copies on these servers are on as many machines and zones as their number and the target allow.

@@ -1,8 +1,8 @@
 //! The results of `apply` and of queries. A rejection is a normal, replicated result; a storage fault (`store::Fault`)
 //! is not.
 
-use super::attributes::Attributes;
-use super::posix::{Inode, Posix};
+use super::attributes::VersionAttributes;
+use super::posix::{Inode, PosixAttributes};
 use super::record::Record;
 use super::record::declare::{choice, numbered, record};
 use super::terms::VersionId;
@@ -15,13 +15,13 @@ use super::{
 pub type CommandResult = Result<Outcome, Rejection>;
 
 /// Encodes a result, which the leader sends to the follower that forwarded the proposal.
-pub fn encode_answer(answer: &CommandResult) -> Vec<u8> {
-    answer.to_bytes()
+pub fn encode_result(result: &CommandResult) -> Vec<u8> {
+    result.to_bytes()
 }
 
 /// # Errors
 /// When the bytes are not an encoded result.
-pub fn decode_answer(bytes: &[u8]) -> Result<CommandResult, Fault> {
+pub fn decode_result(bytes: &[u8]) -> Result<CommandResult, Fault> {
     CommandResult::from_bytes(bytes)
 }
 
@@ -163,7 +163,7 @@ impl RejectionKind {
 numbered! {
     /// A user's access level on an entry.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Access as "access" {
+    pub enum AccessLevel as "access" {
         Read = 1,
         Write = 2,
         Owner = 3,
@@ -178,7 +178,7 @@ record! {
         pub path: FilePath = 2,
         pub owner: String = 3,
         pub owner_id: UserId = 4,
-        pub access: Access = 5,
+        pub access: AccessLevel = 5,
         pub created_at: WallTime = 6,
         pub modified_at: WallTime = 7,
         /// `None` for a directory.
@@ -187,7 +187,7 @@ record! {
         /// The directory was created implicitly, and is removed with its last child.
         pub implicit: bool = 10,
         /// The attributes in effect, if a client has ever set any.
-        pub posix: Option<Box<Posix>> = 11 since crate::Schema::SECOND,
+        pub posix: Option<Box<PosixAttributes>> = 11 since crate::Schema::SECOND,
     }
 }
 
@@ -206,7 +206,7 @@ record! {
         pub blob_id: BlobId = 7,
         /// The replicas of the first extent, in order. The first valid one is the primary.
         pub replicas: Vec<ReplicaStat> = 8,
-        pub attributes: Option<Box<Attributes>> = 9,
+        pub attributes: Option<Box<VersionAttributes>> = 9,
     }
 }
 

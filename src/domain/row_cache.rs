@@ -7,27 +7,27 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use super::{
-    Fault, ReadStore, Scope, Table,
+    AccessScope, Fault, ReadStore, Table,
     store::{CommandWork, Row},
 };
 
-type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+type CachedRows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// Caches the point reads of a store that does not change. It lasts for one command, which reads at most a few thousand
 /// rows.
-pub(crate) struct Seen<'a> {
+pub(crate) struct RowCache<'a> {
     base: &'a dyn ReadStore,
-    rows: RefCell<BTreeMap<Table, Rows>>,
+    rows: RefCell<BTreeMap<Table, CachedRows>>,
     work: CommandWork,
 }
 
-impl<'a> Seen<'a> {
+impl<'a> RowCache<'a> {
     pub(crate) fn new(base: &'a dyn ReadStore) -> Self {
         Self { base, rows: RefCell::default(), work: CommandWork::default() }
     }
 }
 
-impl ReadStore for Seen<'_> {
+impl ReadStore for RowCache<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         let mut tables = self.rows.borrow_mut();
         let rows = tables.entry(table).or_default();
@@ -51,7 +51,7 @@ impl ReadStore for Seen<'_> {
         Some(&self.work)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.base.scope()
     }
 }

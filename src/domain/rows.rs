@@ -52,7 +52,7 @@ pub use super::attributes::{Acl, AclGrant, AclGrantee, AclPermission, ObjectLock
 pub use super::terms::VersionId;
 
 use super::record::declare::{choice, record, single};
-use super::response::Access;
+use super::response::AccessLevel;
 use super::{
     BlobId, ClusterId, ClusterTime, CommandResult, ContentId, Depth, Fence, FileId, FilePath, LockSeed, Permission,
     Replica, ServerId, Sha256, UserId, Version, WallTime,
@@ -62,9 +62,9 @@ use super::{
 pub const NO_PARENT: FileId = FileId(0);
 /// The parent of permanently deleted subtrees that wait to be reaped. It has no entry, so no lookup by path or id can
 /// reach them.
-pub const DOOMED: FileId = FileId(1);
+pub const REAP_PARENT: FileId = FileId(1);
 /// The parent of entries in the trash. It has no entry either.
-pub const BIN: FileId = FileId(u64::MAX);
+pub const TRASH_PARENT: FileId = FileId(u64::MAX);
 /// The first id that an entry may get.
 pub const FIRST_FILE_ID: u64 = 2;
 
@@ -79,27 +79,27 @@ record! {
         /// The owner of the tree. Moves stay inside one tree, so they never change this.
         pub owner: UserId = 4,
         pub created_at: WallTime = 5,
-        /// For a directory: when it was created, or last stored as an S3 folder object. Changes to its children do not update
-        /// this, because then all writers of one directory would write one row.
+        /// For a directory: when it was created, or last stored as an S3 folder object. Changes to its children do not
+        /// update this, because then all writers of one directory would write one row.
         pub modified_at: WallTime = 6,
         pub kind: EntryKind = choice,
         /// The totals of the entry's rows in `Properties`; `None` if it has none.
-        pub properties: Option<PropertySum> = 18,
+        pub properties: Option<PropertyTotals> = 18,
         /// The directory was created automatically as a parent, and is removed with its last child.
         pub implicit: bool = 19,
         /// An implicit directory that becomes an ordinary one when it is emptied. Until then S3 lists no object for it.
         pub stays: bool = 20 since super::Schema::SECOND,
         /// The metadata of an explicit directory as an S3 folder object, if it has any.
         pub folder: Option<Box<FolderMetadata>> = 21 since super::Schema::SECOND,
-        /// Its name is in `DeletedNames`: a file whose current version is a delete marker, or a directory that holds only
-        /// deleted entries.
+        /// Its name is in `DeletedNames`: a file whose current version is a delete marker, or a directory that holds
+        /// only deleted entries.
         pub deleted: bool = 22 since super::Schema::SECOND,
         /// How often it has moved to `DeletedNames`. Each time ends the access keys and links that are bound to it.
         pub deletions: u64 = 23 since super::Schema::SECOND,
         /// The attributes that a client last set. [`Entry::posix()`] has the attributes in effect.
-        pub posix: Option<Box<super::posix::Posix>> = 24 since super::Schema::SECOND,
-        /// When it was last moved, renamed or restored from the trash. Lifecycle rules count its age, and that of everything
-        /// below it, from no earlier than this.
+        pub posix: Option<Box<super::posix::PosixAttributes>> = 24 since super::Schema::SECOND,
+        /// When it was last moved, renamed or restored from the trash. Lifecycle rules count its age, and that of
+        /// everything below it, from no earlier than this.
         pub moved_at: Option<WallTime> = 65 since super::Schema::THIRD,
     }
 }
@@ -107,7 +107,7 @@ record! {
 choice! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub enum EntryKind as "kind of entry" {
-        Directory(Span) = 7,
+        Directory(SubtreeSpan) = 7,
         File(Box<File>) = 8,
     }
 }
@@ -116,7 +116,7 @@ record! {
     /// An upper bound on the depth and length of the paths below a directory, relative to it. It never shrinks. A move
     /// uses it to keep every path within `MAX_COMPONENTS` and `MAX_PATH_BYTES` without walking the subtree.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-    pub struct Span as "span" {
+    pub struct SubtreeSpan as "span" {
         /// Components below the directory.
         pub components: u32 = 1,
         /// Bytes of these components, each with its slash.
@@ -127,22 +127,23 @@ record! {
 record! {
     /// The numbers of a directory's children. An empty directory has no row.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub(crate) struct Children as "number of children" {
+    pub(crate) struct ChildCounts as "number of children" {
         /// All live children.
         pub(crate) all: u64 = 1,
         /// The children in `Names`: files, and directories that contain files.
-        pub(crate) filled: u64 = 2,
+        pub(crate) with_files: u64 = 2,
         /// Its names in `DeletedNames`, which `all` does not include.
         pub(crate) deleted: u64 = 3 since super::Schema::SECOND,
-        /// The directories among `all`. `None` while `all` is 0, and if the directory has not been empty since schema 1.
+        /// The directories among `all`. `None` while `all` is 0, and if the directory has not been empty since schema
+        /// 1.
         pub(crate) directories: Option<u64> = 4 since super::Schema::SECOND,
     }
 }
 
-impl Children {
+impl ChildCounts {
     /// Whether any child is a directory without files.
-    pub(crate) fn any_bare(self) -> bool {
-        self.all > self.filled
+    pub(crate) fn any_without_files(self) -> bool {
+        self.all > self.with_files
     }
 }
 
@@ -163,7 +164,7 @@ impl Entry {
         self.is_directory() && !self.implicit
     }
 
-    pub(crate) fn folder_attributes(&self) -> Option<&crate::attributes::Attributes> {
+    pub(crate) fn folder_attributes(&self) -> Option<&crate::attributes::VersionAttributes> {
         self.folder.as_ref()?.attributes.as_deref()
     }
 }
@@ -184,7 +185,7 @@ record! {
         /// A code with which the user can set a password once.
         pub code: Option<OneTimeCode> = 8,
         /// The linked identity at an identity provider, with which the user can also log in.
-        pub identity: Option<Identity> = 9,
+        pub identity: Option<OidcIdentity> = 9,
         /// The admin role comes from the identity provider's claim, and ends with it.
         pub admin_by_issuer: bool = 10,
         /// Shares from unrelated users stay pending until this user accepts them.
@@ -198,7 +199,7 @@ record! {
 record! {
     /// A login session.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Token as "session" {
+    pub struct SessionRow as "session" {
         pub user: UserId = 1,
         pub expires_at: ClusterTime = 2,
         pub wall_expires_at: WallTime = 3,
@@ -231,7 +232,8 @@ record! {
         pub note: String = 10,
         /// Other shared locks may cover the same entry, and the holder of any of them may write.
         pub shared: bool = 11 since super::Schema::SECOND,
-        /// In the stored row only: the entry's further shared locks, whose own lists are empty. Read them with `tables::locks`.
+        /// In the stored row only: the entry's further shared locks, whose own lists are empty. Read them with
+        /// `tables::locks`.
         pub others: Vec<Lock> = 12 since super::Schema::SECOND,
     }
 }
@@ -254,7 +256,7 @@ record! {
 record! {
     /// The source and progress of the restore, in a cluster that was created from a backup.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Restore as "restore" {
+    pub struct RestoreProgress as "restore" {
         /// SHA-256 of the backup's index.
         pub backup: Sha256 = 1,
         /// The number of rows restored so far, as in the other counters.
@@ -282,7 +284,7 @@ record! {
     }
 }
 
-impl Restore {
+impl RestoreProgress {
     /// The retention rules and all rows of buckets, which the restore protocol counts together.
     pub const fn settings(&self) -> u64 {
         self.retentions.saturating_add(self.buckets).saturating_add(self.bucket_rows)
@@ -302,7 +304,7 @@ pub struct Grant {
 single! {
     /// A row that is one number: a counter, an id, a time.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub(crate) struct Number(pub(crate) u64) as "number"
+    pub(crate) struct NumberRow(pub(crate) u64) as "number"
 }
 
 record! {
@@ -323,11 +325,11 @@ single! {
 single! {
     /// A job's position, as a key of another table.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(crate) struct Cursor(pub(crate) Vec<u8>) as "cursor"
+    pub(crate) struct CursorRow(pub(crate) Vec<u8>) as "cursor"
 }
 
 record! {
     /// The value of a row whose key holds all the information.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub(crate) struct Nothing as "mark" {}
+    pub(crate) struct EmptyRow as "mark" {}
 }

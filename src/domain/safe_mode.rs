@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use crate::record::Record as _;
 use crate::record::declare::{numbered, record};
-use crate::rows::Garbage;
-use crate::simulation::RarePath;
+use crate::rows::GarbageRow;
+use crate::simulation::DomainRarePath;
 use crate::tables::{self, keys};
 use crate::{ClusterTime, Fault, ReadStore, Schema, ServerId, Store, Table};
 
@@ -44,7 +44,7 @@ impl SafeModeReason {
 record! {
     /// One reason for safe mode, with the first evidence for it.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Cause as "cause of safe mode" {
+    pub struct SafeModeTrigger as "cause of safe mode" {
         pub reason: SafeModeReason = 1,
         /// A sentence for the operator.
         pub detail: String = 2,
@@ -54,16 +54,16 @@ record! {
 record! {
     /// The row that exists while safe mode is on.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    struct SafeMode as "safe mode" {
+    struct SafeModeRow as "safe mode" {
         /// In order of occurrence, at most one per reason.
-        causes: Vec<Cause> = 1,
+        causes: Vec<SafeModeTrigger> = 1,
     }
 }
 
 record! {
     /// Evidence that has not been accepted by an operator yet.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub(crate) struct Evidence as "evidence for safe mode" {
+    pub(crate) struct SafeModeEvidence as "evidence for safe mode" {
         /// See [`era`].
         pub(crate) era: u64 = 1,
         /// The highest era that a file server has reported.
@@ -77,9 +77,9 @@ record! {
     }
 }
 
-impl Evidence {
+impl SafeModeEvidence {
     /// Whether `row` lists an orphan that must stay until an admin confirms the index.
-    pub(crate) fn awaits_confirmation(&self, row: &Garbage) -> bool {
+    pub(crate) fn awaits_confirmation(&self, row: &GarbageRow) -> bool {
         row.needs_confirmation && self.confirmed_at.unwrap_or(self.accepted_at) <= row.since
     }
 }
@@ -144,11 +144,11 @@ pub fn is_rollback_reported(store: &dyn ReadStore, seen_era: u64) -> Result<bool
     Ok(is_behind && seen_era <= evidence(store)?.highest_era_seen)
 }
 
-pub(crate) fn evidence(store: &dyn ReadStore) -> Result<Evidence, Fault> {
+pub(crate) fn evidence(store: &dyn ReadStore) -> Result<SafeModeEvidence, Fault> {
     Ok(tables::read(store, Table::Meta, keys::meta::EVIDENCE)?.unwrap_or_default())
 }
 
-pub(crate) fn put_evidence(store: &mut dyn Store, evidence: &Evidence) -> Result<(), Fault> {
+pub(crate) fn put_evidence(store: &mut dyn Store, evidence: &SafeModeEvidence) -> Result<(), Fault> {
     store.put(Table::Meta, keys::meta::EVIDENCE, &evidence.to_bytes())
 }
 
@@ -173,8 +173,8 @@ pub fn is_on(store: &dyn ReadStore) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn causes(store: &dyn ReadStore) -> Result<Vec<Cause>, Fault> {
-    let row: Option<SafeMode> = tables::read(store, Table::Meta, keys::meta::SAFE_MODE)?;
+pub fn causes(store: &dyn ReadStore) -> Result<Vec<SafeModeTrigger>, Fault> {
+    let row: Option<SafeModeRow> = tables::read(store, Table::Meta, keys::meta::SAFE_MODE)?;
     Ok(row.map(|row| row.causes).unwrap_or_default())
 }
 
@@ -188,14 +188,14 @@ pub fn enter(store: &mut dyn Store, reason: SafeModeReason, detail: &str) -> Res
         return Ok(false);
     }
     match reason {
-        SafeModeReason::Operator => RarePath::SafeModeByOperator.reached(),
-        SafeModeReason::Recovered | SafeModeReason::IndexRestored => RarePath::SafeModeAfterRecovery.reached(),
-        SafeModeReason::ReplicasDisagree => RarePath::SafeModeForDisagreement.reached(),
-        SafeModeReason::DirectoryBehind => RarePath::SafeModeAfterRewind.reached(),
-        SafeModeReason::TooManyOrphans => RarePath::SafeModeForOrphans.reached(),
+        SafeModeReason::Operator => DomainRarePath::SafeModeByOperator.reached(),
+        SafeModeReason::Recovered | SafeModeReason::IndexRestored => DomainRarePath::SafeModeAfterRecovery.reached(),
+        SafeModeReason::ReplicasDisagree => DomainRarePath::SafeModeForDisagreement.reached(),
+        SafeModeReason::DirectoryBehind => DomainRarePath::SafeModeAfterRewind.reached(),
+        SafeModeReason::TooManyOrphans => DomainRarePath::SafeModeForOrphans.reached(),
     }
     let detail = detail[..detail.floor_char_boundary(MAX_DETAIL_BYTES)].replace(char::is_control, " ");
-    causes.push(Cause { reason, detail });
-    store.put(Table::Meta, keys::meta::SAFE_MODE, &SafeMode { causes }.to_bytes())?;
+    causes.push(SafeModeTrigger { reason, detail });
+    store.put(Table::Meta, keys::meta::SAFE_MODE, &SafeModeRow { causes }.to_bytes())?;
     Ok(true)
 }

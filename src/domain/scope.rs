@@ -4,13 +4,13 @@
 //! other permissions. New commands and queries therefore obey it automatically, whereas a path check in each handler
 //! could be forgotten.
 
-use super::response::Access;
+use super::response::AccessLevel;
 use super::store::{CommandWork, Row};
 use super::{AccessKey, ClientRequest, Fault, FileId, Permission, ReadStore, RequestOrigin, Table, UserId};
 
 /// The permissions of a request that is made with an access key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Scope {
+pub struct AccessScope {
     pub key: AccessKey,
     /// The key's user. The key never has more access than this user.
     pub user: UserId,
@@ -28,8 +28,9 @@ pub struct Scope {
     pub authorized_in: Option<FileId>,
 }
 
-impl Scope {
-    /// The scope of a request without credentials. User 0 has no account, so it reaches nothing unless a permit delegates it.
+impl AccessScope {
+    /// The scope of a request without credentials. User 0 has no account, so it reaches nothing unless a permit
+    /// delegates it.
     pub const ANONYMOUS: Self = Self {
         key: AccessKey(0),
         user: UserId(0),
@@ -52,34 +53,38 @@ impl Scope {
     }
 
     /// Whether the scope belongs to `user` and covers an entry with these ancestors.
-    pub(crate) fn holds(&self, user: UserId, above: &[FileId]) -> bool {
-        self.user == user && self.bound_to.is_none_or(|top| above.contains(&top))
+    pub(crate) fn covers(&self, user: UserId, ancestors: &[FileId]) -> bool {
+        self.user == user && self.bound_to.is_none_or(|top| ancestors.contains(&top))
     }
 
     /// Caps the user's access at the key's permission. A key never has owner access.
-    pub(crate) fn limit(&self, access: Access) -> Access {
+    pub(crate) fn limit(&self, access: AccessLevel) -> AccessLevel {
         match self.permission {
-            Permission::Read => Access::Read,
-            Permission::Write => access.min(Access::Write),
+            Permission::Read => AccessLevel::Read,
+            Permission::Write => access.min(AccessLevel::Write),
         }
     }
 }
 
 /// A store that carries the scope and origin of a request.
-pub struct Scoped<'a> {
+pub struct ScopedStore<'a> {
     store: &'a dyn ReadStore,
-    scope: Option<Scope>,
+    scope: Option<AccessScope>,
     origin: RequestOrigin<'a>,
 }
 
-impl<'a> Scoped<'a> {
-    pub fn new(store: &'a dyn ReadStore, scope: Scope) -> Self {
+impl<'a> ScopedStore<'a> {
+    pub fn new(store: &'a dyn ReadStore, scope: AccessScope) -> Self {
         Self { store, scope: Some(scope), origin: store.origin() }
     }
 
     /// The store as one request sees it. A logged-in user has no scope, and an S3 request has no `client`.
     #[doc(hidden)]
-    pub fn for_request(store: &'a dyn ReadStore, scope: Option<Scope>, client: Option<&'a ClientRequest<'a>>) -> Self {
+    pub fn for_request(
+        store: &'a dyn ReadStore,
+        scope: Option<AccessScope>,
+        client: Option<&'a ClientRequest<'a>>,
+    ) -> Self {
         Self { store, scope, origin: client.map_or(RequestOrigin::Unknown, RequestOrigin::Client) }
     }
 
@@ -89,12 +94,12 @@ impl<'a> Scoped<'a> {
     }
 
     /// A view without a scope, for checking the rights of other users, or the full rights of the key's user.
-    pub(crate) fn whole(store: &'a dyn ReadStore) -> Self {
+    pub(crate) fn unscoped(store: &'a dyn ReadStore) -> Self {
         Self { store, scope: None, origin: store.origin() }
     }
 }
 
-impl ReadStore for Scoped<'_> {
+impl ReadStore for ScopedStore<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.store.get(table, key)
     }
@@ -111,7 +116,7 @@ impl ReadStore for Scoped<'_> {
         self.store.work()
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.scope.as_ref()
     }
 }

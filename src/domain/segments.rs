@@ -1,12 +1,13 @@
 //! Empty segments of object keys, as in `/a` and `a//b`.
 //!
-//! A path has no empty components, so an empty segment is stored as a directory with a reserved name. Dropping the segment
-//! instead would make `/a` and `a` one file.
+//! A path has no empty components, so an empty segment is stored as a directory with a reserved name. Dropping the
+//! segment instead would make `/a` and `a` one file.
 
 use std::borrow::Cow;
 
-/// The directory that stands for an empty segment: a dot and a fullwidth slash. It sorts behind nearly all other names that
-/// start with a dot and before those that start with `0`, as `/` does, so listings stay in the order of their keys.
+/// The directory that stands for an empty segment: a dot and a fullwidth slash. It sorts behind nearly all other names
+/// that start with a dot and before those that start with `0`, as `/` does, so listings stay in the order of their
+/// keys.
 pub const EMPTY_SEGMENT: &str = ".\u{ff0f}";
 
 /// A key, or the beginning of one, with its empty segments replaced.

@@ -1,8 +1,9 @@
-//! The state machine's hooks for the simulator, and the queries of its checks. All replicas of a run get the same tuned values, so they still agree.
+//! The state machine's hooks for the simulator, and the queries of its checks. All replicas of a run get the same tuned
+//! values, so they still agree.
 
 use std::ops::RangeInclusive;
 
-use crate::rows::{ContentState, Extent, Garbage};
+use crate::rows::{ContentState, Extent, GarbageRow};
 use crate::tables::{self, keys};
 use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId};
 use ringmaster_types::simulation::tuned;
@@ -18,7 +19,7 @@ simulated_bugs! {
 
 rare_paths! {
     /// Counted on each replica that applies the entry.
-    pub enum RarePath {
+    pub enum DomainRarePath {
         RetryAnswered = "retry answered from its idempotency record",
         SessionEndedBeforeCommit = "session ended before the commit",
         MoveRefused = "change of copies refused",
@@ -33,7 +34,7 @@ rare_paths! {
 
 ringmaster_types::simulated_bugs! {
     /// Each removes one protection that the product once lacked.
-    pub enum Bug {
+    pub enum HealthBug {
         /// Health reports see only the extents that are queued for repair.
         HealthFromRepairQueue = "health_from_repair_queue",
         /// A restore stores the backup's `copies` without starting a sweep.
@@ -68,7 +69,7 @@ pub fn extents(store: &dyn ReadStore) -> Result<Vec<(ExtentAt, Extent, ContentSt
 ///
 /// # Errors
 /// When the storage fails.
-pub fn garbage(store: &dyn ReadStore) -> Result<Vec<(CopyAt, Garbage)>, Fault> {
+pub fn garbage(store: &dyn ReadStore) -> Result<Vec<(CopyAt, GarbageRow)>, Fault> {
     Ok(tables::garbage_from(store, &[], ALL_ROWS)?.into_iter().map(|(_, copy, row)| (copy, row)).collect())
 }
 

@@ -8,8 +8,8 @@ use std::cell::{Cell, OnceCell};
 
 pub use ringmaster_types::Fault;
 
-use super::record::{Payload, Schema, Value, Wire, Writer, bad};
-use super::{RequestOrigin, Scope};
+use super::record::{FieldPayload, RecordValue, RecordWriter, Schema, WireType, bad};
+use super::{AccessScope, RequestOrigin};
 
 /// Declares the tables: each with its name on disk, which never changes.
 macro_rules! tables {
@@ -137,7 +137,8 @@ tables! {
     BucketDocuments = "bucket_documents",
     /// published name → file_id of a bucket
     BucketNames = "bucket_names",
-    /// parent file_id, name, kind → file_id: files whose newest version is a delete marker, and directories with only such files
+    /// parent file_id, name, kind → file_id: files whose newest version is a delete marker, and directories with only
+    /// such files
     DeletedNames = "deleted_names",
     /// user_id → the state of that tree's change feed
     Feeds = "feeds",
@@ -224,15 +225,15 @@ impl Table {
 }
 
 /// A table is encoded as its name on disk.
-impl Value for Table {
-    const WIRE: Wire = Wire::Bytes;
+impl RecordValue for Table {
+    const WIRE: WireType = WireType::Bytes;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.needs(self.since());
         out.bytes(self.name().as_bytes());
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         let name = std::str::from_utf8(payload.bytes()?).map_err(|_| bad("table"))?;
         let table = Self::named(name).ok_or_else(|| bad("table"))?;
         payload.needs(table.since());
@@ -272,7 +273,7 @@ pub trait ReadStore {
 
     /// The scope of the caller's access key; `None` for a logged-in user or a background job. A wrapper must forward
     /// it, and there is no default so that none can forget to.
-    fn scope(&self) -> Option<&Scope>;
+    fn scope(&self) -> Option<&AccessScope>;
 
     /// The work of the command that is being applied; `None` in a query. A wrapper used in a command must forward it.
     #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! The argument types of commands: references to files, preconditions, new contents and the policy.
 
-use super::attributes::{Acl, Attributes, RetainUntil, Tags};
+use super::attributes::{Acl, RetainUntil, Tags, VersionAttributes};
 use super::record::declare::{choice, numbered, record};
 use super::{
     BlobId, ClusterTime, ContentId, CopyId, Depth, Epoch, ExtentAt, Fence, FileId, FilePath, LockSeed, ServerId,
@@ -97,7 +97,7 @@ record! {
 record! {
     /// Allows a write to replace an existing entry, under these conditions.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub struct Replace as "replacement" {
+    pub struct ReplaceConditions as "replacement" {
         /// The version that must exist.
         pub precondition: Option<Precondition> = 1,
         /// The token of the lock on the existing entry.
@@ -164,7 +164,7 @@ record! {
         /// At most 255 bytes.
         pub content_type: String = 4,
         pub receipts: Vec<Receipt> = 5,
-        pub attributes: Option<Box<Attributes>> = 6,
+        pub attributes: Option<Box<VersionAttributes>> = 6,
     }
 }
 
@@ -182,12 +182,12 @@ record! {
 choice! {
     /// The destination of an upload.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub enum Purpose as "purpose of an upload" {
+    pub enum UploadPurpose as "purpose of an upload" {
         /// A new file, with its missing parents, or the next version of an existing file. `shown` holds lock tokens as
         /// in `Operation`, because different commits begin and finish an upload.
         Write {
             at: PathRef = 1,
-            replace: Option<Replace> = 2,
+            replace: Option<ReplaceConditions> = 2,
             locked: Option<NewLock> = 3,
             shown: Vec<LockProof> = 4,
         } = 20,
@@ -210,7 +210,7 @@ choice! {
     }
 }
 
-impl Purpose {
+impl UploadPurpose {
     /// Creates a file at a vacant path.
     pub const fn write(at: PathRef) -> Self {
         Self::Write { at, replace: None, locked: None, shown: Vec::new() }
@@ -242,18 +242,18 @@ record! {
     /// `placement_rev`, every new copy is still valid, and the number of valid copies does not fall below both its
     /// previous value and the policy's.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct NewHome as "change of copies" {
+    pub struct ReplicaSetChange as "change of copies" {
         pub at: ExtentAt = 1,
         pub blob_id: BlobId = 2,
         pub placement_rev: u64 = 3,
         /// 1 to 5, each on a different server. Recorded replicas that are not listed become garbage.
-        pub slots: Vec<Slot> = 4,
+        pub slots: Vec<ReplicaSlot> = 4,
     }
 }
 
 choice! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum Slot as "slot" {
+    pub enum ReplicaSlot as "slot" {
         /// The existing replica on this server, unchanged.
         Kept(ServerId) = 1,
         /// A copy that was made or verified.
@@ -267,7 +267,7 @@ pub const MAX_REHOMES: usize = 40;
 pub const MAX_COPIES_LISTED: usize = 250;
 
 /// The most rows in one `Restore`: each touches up to four.
-pub const MAX_RESTORED: usize = 200;
+pub const MAX_RESTORED_ROWS: usize = 200;
 
 record! {
     /// A row of a backup's index.
@@ -298,8 +298,8 @@ record! {
         pub session_ttl_ms: u64 = 5,
         /// The maximum age of a receipt in a commit.
         pub receipt_ttl_ms: u64 = 6,
-        /// By how many percent of the mean the fullest server's count of primaries may exceed the emptiest's before files
-        /// are moved; 0 for never.
+        /// By how many percent of the mean the fullest server's count of primaries may exceed the emptiest's before
+        /// files are moved; 0 for never.
         pub rebalance_percent: u32 = 7,
         /// How many older versions of a file an update keeps; 0 for none.
         pub versions_keep: u32 = 8,
@@ -374,7 +374,8 @@ impl Policy {
         self.min_copies.unwrap_or(1).min(self.copies)
     }
 
-    /// The same policy without the values of schema 2 that equal their defaults, so that a cluster at schema 1 accepts it.
+    /// The same policy without the values of schema 2 that equal their defaults, so that a cluster at schema 1 accepts
+    /// it.
     #[must_use]
     pub fn without_explicit_defaults(self) -> Self {
         Self {
@@ -427,7 +428,7 @@ choice! {
 choice! {
     /// The authorisation for a signup.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum Admission as "admission" {
+    pub enum SignupAdmission as "admission" {
         /// The setup code, which the node has verified. It creates only the first account.
         Setup = 1,
         /// No credential. It suffices only while signups are open.

@@ -1,13 +1,15 @@
 //! Clients for directory nodes, file servers and identity providers.
 
 pub use ringmaster_client::{
-    ClientError, Directory, Downloaded, ErrorKind, Limits, Page, Progress, ReadHead, ReadOptions, Source, SourceReader,
-    UpdateOptions, WriteOptions, etag, restored_row,
+    ClientError, ClientErrorKind as ErrorKind, ClientTimeouts as Limits, DirectoryClient as Directory,
+    DownloadSummary as Downloaded, PageOptions as Page, ProgressCallback as Progress, ReadHead, ReadOptions,
+    SourceReader, UpdateOptions, UploadSource as Source, WriteOptions, etag, restored_row,
 };
 
 pub mod blobs {
     pub use ringmaster_client::blobs::{
-        BlobError, Blobs, Body, CopyOrder, OpenCopy, PutCopy, ServerAddress, StoredCopy,
+        BlobClient as Blobs, BlobError, BlobStream as Body, OpenCopy, PutCopy, ServerAddress,
+        ServerCopyRequest as CopyOrder, StoredCopy,
     };
 
     pub mod http {
@@ -17,10 +19,13 @@ pub mod blobs {
 
 pub mod issuer {
     pub use ringmaster_client::oidc::{
-        Attempt, Claims, Client, Fault, IdentityProvider as Issuer, IdentityProviderError as IssuerError,
+        IdentityProvider as Issuer, IdentityProviderError as IssuerError, OidcClaims as Claims,
+        OidcClientConfig as Client, OidcLoginAttempt as Attempt, OidcTokenError as Fault,
     };
 }
 
 pub mod request_id {
-    pub use ringmaster_client::request_id::{Carried, carried, current, in_request};
+    pub use ringmaster_client::request_id::{
+        RequestIdStream as Carried, current, in_request, with_current_id as carried,
+    };
 }

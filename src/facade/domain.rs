@@ -4,11 +4,13 @@ pub use ringmaster_domain::apply::apply;
 pub use ringmaster_domain::check::check;
 pub use ringmaster_domain::plan::plan;
 pub use ringmaster_domain::{
-    AccessKey, Admitted, Asked, BlobId, ClusterId, ClusterTime, Command, CommandResult as Answer, ContentId, CopyAt,
-    CopyId, CopySum, Depth, Epoch, ExtentAt, Fault, Fence, FileId, FilePath, GroupId, HoldId, Incarnation, LockSeed,
-    LogEntry, Md5, MemoryStore, NodeId, Outcome, Overlay, PathError, Permission, PolicyAsked, Proposal, PublicKey,
-    ReadStore, Rejection, RejectionKind, Replica, Schema, Scope, Scoped, SecretId, ServerId, ServerUuid, Sha256,
-    Stamped, Store, Table, TokenId, UserId, Version, WallTime, admit, check_frame, decode_answer, encode_answer, stamp,
+    AccessKey, AccessScope as Scope, AdmittedProposal as Admitted, BlobId, ClusterId, ClusterTime, Command,
+    CommandResult as Answer, ContentId, CopyAt, CopyId, CopySum, Depth, Epoch, ExtentAt, Fault, Fence, FileId,
+    FilePath, FingerprintInput as Asked, GroupId, HoldId, Incarnation, LockSeed, LogEntry, Md5, MemoryStore, NodeId,
+    Outcome, PathError, Permission, PolicyUpdate as PolicyAsked, Proposal, PublicKey, ReadStore, Rejection,
+    RejectionKind, Replica, Schema, ScopedStore as Scoped, SecretId, ServerId, ServerUuid, Sha256,
+    StampedProposal as Stamped, Store, StoreOverlay as Overlay, Table, TokenId, UserId, Version, WallTime, admit,
+    check_frame, decode_result as decode_answer, encode_result as encode_answer, stamp,
 };
 
 /// The newest schema that this release knows: [`Schema::NEWEST`] as a number.
@@ -16,8 +18,8 @@ pub const SCHEMA_VERSION: u64 = Schema::NEWEST.0;
 
 pub mod answer {
     pub use ringmaster_domain::response::{
-        Access, CommandResult as Answer, ContentStat, LockStat, Outcome, Rejection, RejectionKind, ReplicaStat, Stat,
-        decode_answer, encode_answer,
+        AccessLevel as Access, CommandResult as Answer, ContentStat, LockStat, Outcome, Rejection, RejectionKind,
+        ReplicaStat, Stat, decode_result as decode_answer, encode_result as encode_answer,
     };
 }
 
@@ -27,7 +29,10 @@ pub mod apply {
 }
 
 pub mod attributes {
-    pub use ringmaster_domain::attributes::{Algorithm, Attributes, Checksum, Description, NamedText, Tags};
+    pub use ringmaster_domain::attributes::{
+        ChecksumKind as Algorithm, ClientChecksum as Checksum, NamedText, ReplacementMetadata as Description, Tags,
+        VersionAttributes as Attributes,
+    };
 }
 
 pub mod audit {
@@ -35,7 +40,7 @@ pub mod audit {
 }
 
 pub mod check {
-    pub use ringmaster_domain::check::{Violation, check};
+    pub use ringmaster_domain::check::{InvariantViolation as Violation, check};
 }
 
 pub mod command {
@@ -46,13 +51,13 @@ pub mod command {
         BeginIdentifiedSession, BeginParts, BeginSession, BeginUpload, Bootstrap, BreakLock, CloseSession, Command,
         CompleteParts, Condemn, Confirm, CopyFile, CountDownload, Delete, Deleted, Drain, DropGroupMember, EmptyTrash,
         EndCredentials, EndSessions, EndUpload, Enroll, EnrollIdentity, Expire, FinishUpload, FollowRotation, HandOver,
-        HeedIssuer, Hold, LeaveShare, LinkIdentity, Lock, MOST_ENDED, MakeInvite, MakeKey, Mkdir, Move, OpenSession,
-        PinContent, PutPart, RaiseSchema, Raised, Reap, Recount, RegisterServer, Rehome, Release, RemoveAccount,
-        RemoveGroup, RemoveServer, Renew, Report, ResetAdmin, ResetPassword, Restore, RestoreContent, RestoreDone,
-        RestoreTrashed, RestoreVersion, RevokeInvite, RevokeKey, RotateSecret, ServerDown, ServerFull, SetAccount,
-        SetAsksFirst, SetGroupMember, SetPassword, SetPolicy, SetProperties, SetQuota, SetRetention, SetTags, Share,
-        Signup, StartSweep, StopSweep, TouchKey, TouchSession, Undrain, UnlinkIdentity, Unlock, Unshare, Update,
-        WrapKey, Write,
+        HeedIssuer, Hold, LeaveShare, LinkIdentity, Lock, MAX_REVOKED_USERS as MOST_ENDED, MakeInvite, MakeKey, Mkdir,
+        Move, OpenSession, PinContent, PutPart, RaiseSchema, Reap, Recount, RegisterServer, Rehome, Release,
+        RemoveAccount, RemoveGroup, RemoveServer, Renew, Report, ResetAdmin, ResetPassword, Restore, RestoreContent,
+        RestoreDone, RestoreTrashed, RestoreVersion, RevokeInvite, RevokeKey, RotateSecret, ServerDown, ServerFull,
+        SetAccount, SetAsksFirst, SetGroupMember, SetPassword, SetPolicy, SetProperties, SetQuota, SetRetention,
+        SetTags, Share, Signup, StartSweep, StopSweep, TargetSchema as Raised, TouchKey, TouchSession, Undrain,
+        UnlinkIdentity, Unlock, Unshare, Update, WrapKey, Write,
     };
 }
 
@@ -69,7 +74,7 @@ pub mod memory {
 }
 
 pub mod overlay {
-    pub use ringmaster_domain::overlay::Overlay;
+    pub use ringmaster_domain::overlay::StoreOverlay as Overlay;
 }
 
 pub mod path {
@@ -77,13 +82,18 @@ pub mod path {
 }
 
 pub mod placement {
-    pub use ringmaster_domain::placement::{Candidate, InFlight, LevelBy, apart, choose};
+    pub use ringmaster_domain::placement::{
+        BalanceMetric as LevelBy, InFlightPlacements as InFlight, PlacementCandidate as Candidate, choose,
+        spread_by_zone as apart,
+    };
 }
 
 pub mod plan {
     pub use ringmaster_domain::plan::{
-        Absence, ClusterView as Scene, Expiries as Endings, ExtentRepair as Mend, GracePeriods as Patience, Observed,
-        OwedExtent, Plan, RoundPosition, Task, Window, endings, hindrance, mend, plan, unable,
+        AbsencePhase as Absence, ClusterView as Scene, ExpiryPlan as Endings, ExtentRepair as Mend,
+        GracePeriods as Patience, LeaderObservations as Observed, MaintenancePlan as Plan, MaintenanceTask as Task,
+        PendingExtent as OwedExtent, RoundPosition, SweepWindow as Window, blocked_reason as hindrance,
+        ineligibility_reasons as unable, plan, plan_expiry as endings, repair_plan as mend,
     };
 }
 
@@ -92,27 +102,37 @@ pub mod plant {
 }
 
 pub mod proposal {
-    pub use ringmaster_domain::proposal::{Admitted, LogEntry, MAX_ROWS, Proposal, Stamped, admit, check_frame, stamp};
+    pub use ringmaster_domain::proposal::{
+        AdmittedProposal as Admitted, LogEntry, MAX_ROWS, Proposal, StampedProposal as Stamped, admit, check_frame,
+        stamp,
+    };
 }
 
 pub mod query {
     #[cfg(feature = "next-schema")]
     pub use ringmaster_domain::query::label;
     pub use ringmaster_domain::query::{
-        AbsencePage, AccessDecision, AccessMode, Asked, AtRisk, AuditPage, AuditStat, BlobRange, ExtentPage,
-        ExtentStat, GroupPage, GroupStat, Heard, Held, HeldCopy, HeldLock, Judged, KeyStat, LockPage, MAX_PAGE,
-        Maintenance as Upkeep, MemberStat, Missing, Object, ObjectPage, Page, PartPage, PartsStat, PieceStat,
-        PropertyList, Reporter, RetentionStat, Ring, ServerSignal, Session, SessionStat, ShareStat, Signal, Standing,
-        StandingKey, StandingLock, Surplus, ToDelete, TrashPage, TrashStat, UploadPage, UploadStat, UsageStat,
-        UserPage, UserStat, VersionPage, VersionStat, Viewer, WaitingShare, Wanted, absence, access, access_key,
-        access_keys, agrees, all, answer_again, at_risk, audit, audit_head, cluster_info, cluster_time, completed,
-        data_key, due, extent, extents, file_extents, finished, full_path, group_members, groups, groups_of,
-        has_upload, heard, holders, invites, is_named, is_restoring, is_unused, judge_parts, list, locks, losses,
-        may_sign_up, member_key, missing, missing_contents, objects, opened_at, operation, parts, parts_after, pieces,
-        policy, precheck_part, precheck_update, precheck_write, properties, restore, retention, retentions, ring,
-        rotation, schema, server, servers, session, session_called, sessions, shared, shares, signal, standing, stat,
-        stat_version, surplus, trash, trash_pending, upkeep, upload, upload_in_parts, uploads, usage, user_by_id,
-        user_by_identity, user_by_name, user_stat, users, users_from, versions, waiting,
+        AbsencePage, AccessDecision, AccessKeyStat as KeyStat, AccessMode, ActiveLock as StandingLock,
+        AtRiskFile as AtRisk, AuditPage, AuditStat, BlobRange, ClaimsPreview as Heard, DeletionBacklog as ToDelete,
+        ExtentPage, ExtentStat, GroupMemberStat as MemberStat, GroupPage, GroupStat, HeldLockStat as HeldLock,
+        InventoryReporter as Reporter, ListedObject as Object, LockPage, LoginSession as Session, MAX_PAGE,
+        MaintenanceBacklog as Upkeep, MissingCopies as Missing, MultipartUploadStat as PartsStat,
+        ObjectListQuery as Wanted, ObjectPage, PartPage, PathLockState as Standing, PendingShareStat as WaitingShare,
+        PieceStat, PropertyList, QueryResult as Asked, RepairSignal as Signal, ReportedBlob as Held,
+        ReportedCopy as HeldCopy, RetentionStat, RingSnapshot as Ring, ServerSignal, SessionStat, ShareStat,
+        StatPage as Page, StatusViewer as Viewer, SurplusCopies as Surplus, TrashPage, TrashStat, UploadPage,
+        UploadStat, UsageStat, UserPage, UserStat, ValidAccessKey as StandingKey, ValidatedPartList as Judged,
+        VersionPage, VersionStat, absence, access, access_key, access_keys, all, at_risk, audit, audit_head,
+        backlog as upkeep, claims_preview as heard, cluster_info, cluster_time, completed, data_key, due, extent,
+        extents, file_extents, finished, full_path, group_members, groups, groups_of, has_upload, holders,
+        inventory_matches as agrees, invites, is_referenced as is_named, is_restoring, is_unused, list,
+        lock_state as standing, locks, losses, may_sign_up, member_key, missing, missing_contents,
+        multipart_upload as upload_in_parts, objects, opened_at, operation, original_result as answer_again, parts,
+        parts_after, pending_shares as waiting, pieces, policy, precheck_part, precheck_update, precheck_write,
+        properties, restore, retention, retentions, ring, rotation, schema, server, servers, session,
+        session_by_id as session_called, sessions, shared, shares, signal, stat, stat_version, surplus, trash,
+        trash_pending, upload, uploads, usage, user_by_id, user_by_identity, user_by_name, user_stat, users,
+        users_from, validate_parts as judge_parts, versions,
     };
 }
 
@@ -121,18 +141,26 @@ pub mod record {
 }
 
 pub mod restored {
-    pub use ringmaster_domain::restored::{BackedUp, GAP, Piece, RESTORING, blobs, content, is_backed_up, piece};
+    pub use ringmaster_domain::restored::{
+        BackupExtentFilter as BackedUp, BackupRow as Piece, GAP, RESTORING, blobs, content, decode_row as piece,
+        is_backed_up,
+    };
 }
 
 pub mod rows {
     pub use ringmaster_domain::rows::{
-        AuditRow, AuditState, BIN, ClusterInfo, Completing, Content, ContentState, DOOMED, Done, Doubt, Entry,
-        EntryKind, Extent, FIRST_FILE_ID, File, FileVersion, Garbage, Grant, Group, GroupMember, Hold, Identity,
-        Invite, Kept, KeptContent, KeptEntry, KeptLock, KeptPlace, Layout, LinkTerms, Lock, MemberKey, NO_PARENT,
-        NO_PASSWORD, OldVersion, OneTimeCode, Part, PartDigest, Parts, Piece, Pieces, Pin, Placement, ProgramKey,
-        Property, PropertyRow, PropertySum, Recount, Removal, Repair, RepairReason, Restore, Retention, Rotation, Run,
-        Server, ServerState, Span, Sweep, SweepKind, Tally, Token, ToldContent, Trashed, Upload, Usage, UsedToken,
-        User, WrappedKey,
+        AccessKeyRow as ProgramKey, AccountRemoval as Removal, AuditRow, AuditState, ClusterInfo, Content,
+        ContentLayout as Layout, ContentPin as Pin, ContentState, Entry, EntryKind, Extent, ExtentTotals as Run,
+        FIRST_FILE_ID, File, FileVersion, GarbageHold as Hold, GarbageRow as Garbage, Grant, Group, GroupMember,
+        IdempotencyRecord as Done, Invite, LinkTerms, Lock, MemberKey, MultipartCompletion as Completing,
+        MultipartState as Parts, NO_PARENT, NO_PASSWORD, OidcIdentity as Identity, OldVersion, OneTimeCode, Part,
+        PartDigest, Piece, PieceTotals as Pieces, Placement, Property, PropertyRow, PropertyTotals as PropertySum,
+        QueuedRepair as Repair, REAP_PARENT as DOOMED, RecountProgress as Recount, RepairReason, ReplicaTally as Tally,
+        RestoreProgress as Restore, Retention, SecretRotation as Rotation, Server, ServerState, SessionRow as Token,
+        StoredContentDetails as ToldContent, StoredResult as Kept, StoredResultContent as KeptContent,
+        StoredResultEntry as KeptEntry, StoredResultLocation as KeptPlace, StoredResultLock as KeptLock,
+        SubtreeSpan as Span, Sweep, SweepKind, TRASH_PARENT as BIN, TrashedEntry as Trashed,
+        UnconfirmedCopies as Doubt, Upload, Usage, UsedToken, User, WrappedKey,
     };
 }
 
@@ -142,8 +170,10 @@ pub mod store {
 
 pub mod terms {
     pub use ringmaster_domain::terms::{
-        Admission, EXTENT_UNIT, Etag, FileRef, LockProof, MAX_COPIES_LISTED, MAX_EXTENTS_ADDED, MAX_PARTS,
-        MAX_PIECES_ADDED, MAX_REHOMES, MAX_RESTORED, NewContent, NewExtent, NewHome, NewLock, NewPiece, Operation,
-        PasswordProof, PathRef, Policy, Precondition, Purpose, Receipt, Replace, RestoredRow, SignupMode, Slot,
+        EXTENT_UNIT, Etag, FileRef, LockProof, MAX_COPIES_LISTED, MAX_EXTENTS_ADDED, MAX_PARTS, MAX_PIECES_ADDED,
+        MAX_REHOMES, MAX_RESTORED_ROWS as MAX_RESTORED, NewContent, NewExtent, NewLock, NewPiece, Operation,
+        PasswordProof, PathRef, Policy, Precondition, Receipt, ReplaceConditions as Replace,
+        ReplicaSetChange as NewHome, ReplicaSlot as Slot, RestoredRow, SignupAdmission as Admission, SignupMode,
+        UploadPurpose as Purpose,
     };
 }

@@ -4,44 +4,60 @@ pub use ringmaster_protocol::parse_sha256;
 
 pub mod accounts {
     pub use ringmaster_protocol::accounts::{
-        AddUser, AdminReset, Audit, AuditEntry, AuditQuery, CallerInfo, ChangePassword, EndSessions, InviteInfo,
-        Invites, IssuerToken, LeaveShare, LogIn, MadeInvite, MakeInvite, RemoveUser, ResetUser, RevokeInvite,
-        SessionInfo, Sessions, SetAccount, SetUser, Signup, SignupMode, UserCode, WaysIn,
+        AddUserRequest as AddUser, AdminResetRequest as AdminReset, AuditEntry, AuditEntryList as Audit, AuditQuery,
+        CallerInfo, ChangePasswordRequest as ChangePassword, CreateInviteRequest as MakeInvite,
+        CreateInviteResponse as MadeInvite, EndSessionsRequest as EndSessions, InviteInfo, InviteList as Invites,
+        LeaveShareRequest as LeaveShare, LoginMethodsResponse as WaysIn, LoginRequest as LogIn,
+        OidcTokenRequest as IssuerToken, OneTimeCodeResponse as UserCode, RemoveUserRequest as RemoveUser,
+        ResetUserRequest as ResetUser, RevokeInviteRequest as RevokeInvite, SessionInfo, SessionList as Sessions,
+        SetAccountRequest as SetAccount, SetUserRequest as SetUser, SignupModeName as SignupMode,
+        SignupRequest as Signup,
     };
 }
 
 pub mod admin {
     pub use ringmaster_protocol::admin::{
-        AddMember, BlobOfBackup, Drain, FullPolicy, FullPolicyChange, Hold, JoinTokenAsked, JoinTokenMade, Machine,
-        MemberProgress, MemberStage, Members, NodeCheck, Policy, PolicyChange, Rebalance, Release, Remove,
-        RemoveMember, ReplicaCheck, Restart, RingPlan, RingPlanQuery, RingStatus, Scrub, ScrubFailure, Scrubbing,
-        SetAddress, Transfer,
+        AddMemberRequest as AddMember, BackupBlobQuery as BlobOfBackup, DrainRequest as Drain, FullPolicy,
+        FullPolicyChange, HoldRequest as Hold, JoinTokenRequest as JoinTokenAsked, JoinTokenResponse as JoinTokenMade,
+        MachineInfo as Machine, MemberProgress, MemberStage, MembersResponse as Members, NodeCheck, PolicyChange,
+        PolicyResponse as Policy, RebalanceRequest as Rebalance, ReleaseHoldRequest as Release,
+        RemoveMemberRequest as RemoveMember, RemoveServerRequest as Remove, ReplicaCheckResponse as ReplicaCheck,
+        RestartRequest as Restart, RingPlan, RingPlanQuery, RingStatus, ScrubFailure, ScrubRequest as Scrub,
+        ScrubResponse as Scrubbing, SetAddressRequest as SetAddress, TransferLeadershipRequest as Transfer,
     };
 }
 
 pub mod api {
     pub use ringmaster_protocol::api::{
-        AccessAnswer, AccessMode, AccessRequest, Account, BreakLock, Checking, Cluster, Delete, FileAtRisk, FileName,
-        HeldLock, HeldLocks, IDEMPOTENCY_KEY, Kind, LOCK_TOKEN, Listing, Lock, LockDepth, LockInfo, Locked, Login,
-        MAX_JSON_BYTES, MTIME, Mkdir, Move, NodeInfo, NodeRole, NodeRoom, PermissionName, REQUEST_ID, ROUTING, Renew,
-        ReplicaInfo, ReplicaRole, Replication, Ring, SecretChange, ServerInfo, ServerState, Stat, SweepInfo, SweepName,
-        SweepState, ToDelete, Unlock, parse_time, time,
+        AccessModeName as AccessMode, AccessRequest, AccessResponse as AccessAnswer, AccountResponse as Account,
+        BreakLockRequest as BreakLock, ClusterResponse as Cluster, DeleteRequest as Delete, EntryInfo as Stat,
+        EntryKindName as Kind, EntryList as Listing, FileAtRisk, FileSelector as FileName, HeldLockInfo as HeldLock,
+        HeldLockList as HeldLocks, IDEMPOTENCY_KEY, LOCK_TOKEN, LockDepth, LockInfo, LockRequest as Lock,
+        LockResponse as Locked, LoginResponse as Login, MAX_JSON_BYTES, MTIME, MkdirRequest as Mkdir,
+        MoveRequest as Move, NodeInfo, NodeRole, NodeSpaceLevel as NodeRoom, PendingDeletionInfo as ToDelete,
+        PermissionName, REQUEST_ID, ROUTING, RenewLockRequest as Renew, ReplicaInfo, ReplicaRole,
+        ReplicationResponse as Replication, RingInfo as Ring, ScrubProgressInfo as Checking,
+        SecretRotationInfo as SecretChange, ServerInfo, ServerStateName as ServerState, SweepInfo, SweepName,
+        SweepState, UnlockRequest as Unlock, format_time as time, parse_time,
     };
-    pub use ringmaster_protocol::sharing::{Granted, Share, SharePermission, Unshare};
+    pub use ringmaster_protocol::sharing::{
+        SharePermission, ShareRequest as Share, ShareResponse as Granted, UnshareRequest as Unshare,
+    };
 }
 
 pub mod batch {
     pub use ringmaster_protocol::batch::{
-        BACKGROUND, BatchAnswer, BatchDeleted, BatchFailure, BatchRead, BatchedCopy, ENOUGH_BYTES, MAX_BYTES,
-        MAX_COPIES, MAX_COPY_BYTES, Part, REQUEST_IDS, Stored, read, read_answer, read_deletions, read_parts, write,
-        write_answer, write_deletions, write_parts,
+        BACKGROUND, BatchCopyReceipt as Stored, BatchDeleteResponse as BatchDeleted, BatchFailure,
+        BatchReadRange as Part, BatchReadResponse as BatchRead, BatchWriteResponse as BatchAnswer, BatchedCopy,
+        MAX_BYTES, MAX_COPIES, MAX_COPY_BYTES, REQUEST_IDS, TARGET_BYTES as ENOUGH_BYTES, read, read_deletions,
+        read_parts, read_response as read_answer, write, write_deletions, write_parts, write_response as write_answer,
     };
 }
 
 pub mod blob {
     pub use ringmaster_protocol::blob::{
-        CopyQuery, CopyRequest, InventoryCopy, InventoryItem, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS,
-        Receipt, VerifyQuery,
+        BlobReceipt as Receipt, CopyBlobRequest as CopyRequest, CopyQuery, InventoryCopy, InventoryItem, InventoryPage,
+        InventoryQuery, MAX_INVENTORY_ITEMS, VerifyQuery,
     };
 
     pub mod headers {
@@ -50,7 +66,10 @@ pub mod blob {
 }
 
 pub mod capability {
-    pub use ringmaster_protocol::capability::{Bearer, Capability, CapabilityError, Demand, Method};
+    pub use ringmaster_protocol::capability::{
+        Capability, CapabilityBearer as Bearer, CapabilityError, CapabilityMethod as Method,
+        RequiredCapability as Demand,
+    };
 }
 
 pub mod cluster_health {
@@ -59,35 +78,44 @@ pub mod cluster_health {
 
 pub mod groups {
     pub use ringmaster_protocol::groups::{
-        GroupInfo, GroupMember, GroupMembers, GroupName, Groups, MembersQuery, RemoveGroupMember, SetGroupMember,
+        GroupInfo, GroupMemberInfo as GroupMember, GroupMemberList as GroupMembers, GroupMembersQuery as MembersQuery,
+        GroupNameRequest as GroupName, GroupsResponse as Groups, RemoveGroupMemberRequest as RemoveGroupMember,
+        SetGroupMemberRequest as SetGroupMember,
     };
 }
 
 pub mod health {
-    pub use ringmaster_protocol::health::{Health, MAX_HEALTH_BYTES};
+    pub use ringmaster_protocol::health::{FileServerHealth as Health, MAX_HEALTH_BYTES};
 }
 
 pub mod inventory {
-    pub use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
+    pub use ringmaster_protocol::inventory::{
+        InventoryReport, InventoryResponse as InventoryAnswer, InventorySum, InventorySumResponse as InventoryAgreement,
+    };
 }
 
 pub mod join {
-    pub use ringmaster_protocol::join::{JoinAnswer, JoinRequest, JoinToken, MAX_JOIN_BYTES, SignedToken, TokenError};
+    pub use ringmaster_protocol::join::{
+        JoinRequest, JoinResponse as JoinAnswer, JoinToken, JoinTokenError as TokenError, MAX_JOIN_BYTES,
+        SignedJoinToken as SignedToken,
+    };
 }
 
 pub mod key_ring {
-    pub use ringmaster_protocol::key_ring::{KeyRing, MOST_KEYS};
+    pub use ringmaster_protocol::key_ring::{KeyRing, MAX_KEYS as MOST_KEYS};
 }
 
 pub mod keys {
     pub use ringmaster_protocol::keys::{
-        KeyDetails, KeyInfo, KeyList, KeyRequest, Keys, LinkQuery, MadeKey, MakeKey, Visit, key_of, link_of,
+        CreateKeyRequest as MakeKey, CreateKeyResponse as MadeKey, KeyDetails, KeyInfo, KeyInfoList as Keys, KeyList,
+        KeyRequest, LinkQuery, LinkVisitForm as Visit, decode_link as key_of, encode_link as link_of,
     };
 }
 
 pub mod links {
     pub use ringmaster_protocol::links::{
-        GivenShare, GivenShares, LinkInfo, LinkKind, Links, MakeUploadLink, UploadLimits, UploadReceipt,
+        CreateUploadLinkRequest as MakeUploadLink, LinkInfo, LinkKind, LinkList as Links,
+        OutgoingShareInfo as GivenShare, OutgoingShareList as GivenShares, UploadLimits, UploadReceipt,
     };
 }
 
@@ -96,26 +124,37 @@ pub mod problem {
 }
 
 pub mod properties {
-    pub use ringmaster_protocol::properties::{Properties, Property, SetProperties};
+    pub use ringmaster_protocol::properties::{
+        PropertiesResponse as Properties, PropertyInfo as Property, SetPropertiesRequest as SetProperties,
+    };
 }
 
 pub mod registration {
     pub use ringmaster_protocol::registration::{
-        DEFAULT_INVENTORY_MS, HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest, ScrubPass,
-        ServerEntry,
+        DEFAULT_INVENTORY_MS, HeartbeatRequest, HeartbeatResponse as HeartbeatAnswer, RegisterRequest,
+        RegisterResponse as RegisterAnswer, ScrubPass, ServerEntry,
     };
 }
 
 pub mod restore {
-    pub use ringmaster_protocol::restore::{Came, Content, Contents, DataKey, Done, Row, Rows, State, Status};
+    pub use ringmaster_protocol::restore::{
+        ContentIdList as Contents, EncodedRow as Row, RestoreContentQuery as Content, RestoreDoneRequest as Done,
+        RestoreRowsRequest as Rows, RestoreStateName as State, RestoreStatusResponse as Status,
+        RestoredRowCounts as Came, WrappedKeyInfo as DataKey,
+    };
 }
 
 pub mod retention {
-    pub use ringmaster_protocol::retention::{OwnRetention, Retained, Retention, Retentions, SetRetention};
+    pub use ringmaster_protocol::retention::{
+        EffectiveRetentionInfo as Retained, OwnRetention, RetentionInfo as Retention, RetentionList as Retentions,
+        SetRetentionRequest as SetRetention,
+    };
 }
 
 pub mod safe_mode {
-    pub use ringmaster_protocol::safe_mode::{LogPosition, SafeMode, SafeModeCause, SafeModeChange};
+    pub use ringmaster_protocol::safe_mode::{
+        LogPosition, SafeModeCause, SafeModeChange, SafeModeResponse as SafeMode,
+    };
 }
 
 pub mod sealed {
@@ -132,16 +171,23 @@ pub mod setup {
 
 pub mod sharing {
     pub use ringmaster_protocol::sharing::{
-        AnswerShare, Granted, Share, ShareInfo, SharePermission, Shares, Unshare, WaitingShare, WaitingShares,
+        PendingShareInfo as WaitingShare, PendingShareList as WaitingShares, ShareDecisionRequest as AnswerShare,
+        ShareInfo, ShareList as Shares, SharePermission, ShareRequest as Share, ShareResponse as Granted,
+        UnshareRequest as Unshare,
     };
 }
 
 pub mod shown {
-    pub use ringmaster_protocol::shown::{shown, shown_json, shown_lines};
+    pub use ringmaster_protocol::escape::{
+        escape_json as shown_json, escape_lines as shown_lines, escape_name as shown,
+    };
 }
 
 pub mod sign_in {
-    pub use ringmaster_protocol::sign_in::{COOKIE, Came, LIFETIME_MS, LONGEST_CODE, SEAL_BYTES, SignIn};
+    pub use ringmaster_protocol::sign_in::{
+        COOKIE, LIFETIME_MS, MAX_CODE_BYTES as LONGEST_CODE, ProviderCallback as Came, SEAL_BYTES,
+        SignInCookie as SignIn,
+    };
 }
 
 pub mod signature {
@@ -156,19 +202,24 @@ pub mod ticket {
 
 pub mod uploads {
     pub use ringmaster_protocol::uploads::{
-        BeginParts, CompleteParts, DEFER_LENGTH, EXPIRES, EXTENSIONS, ExtentInfo, Extents, FILE_ID, Finish, LENGTH,
-        MAX_SIZE, METADATA, NamedPart, OFFSET, OFFSET_OCTETS, PartInfo, PartsInfo, PartsPage, RESUMABLE, SUPPORTED,
-        Target, UploadInfo, Uploads, VERSION,
+        BeginPartsRequest as BeginParts, CompletePartsRequest as CompleteParts, DEFER_LENGTH, EXPIRES, EXTENSIONS,
+        ExtentInfo, ExtentList as Extents, FILE_ID, FinishUploadRequest as Finish, LENGTH, MAX_SIZE, METADATA,
+        MultipartUploadInfo as PartsInfo, OFFSET, OFFSET_OCTETS, PartInfo, PartListResponse as PartsPage,
+        PartReference as NamedPart, RESUMABLE, SUPPORTED, UploadInfo, UploadList as Uploads,
+        UploadTargetQuery as Target, VERSION,
     };
 }
 
 pub mod versions {
     pub use ringmaster_protocol::versions::{
-        Copy, Emptied, EmptyTrash, Quota, ReadName, ReadTicket, RestoreTrashed, RestoreVersion, TicketFor, Trash,
-        TrashEntry, Usage, UserInfo, Users, VersionInfo, Versions, ZipName,
+        CopyFileRequest as Copy, EmptyTrashRequest as EmptyTrash, EmptyTrashResponse as Emptied,
+        ReadFileQuery as ReadName, ReadTicket, RestoreTrashedRequest as RestoreTrashed,
+        RestoreVersionRequest as RestoreVersion, SetQuotaRequest as Quota, TicketRequest as TicketFor, TrashEntry,
+        TrashList as Trash, UsageInfo as Usage, UserInfo, UserList as Users, VersionInfo, VersionList as Versions,
+        ZipQuery as ZipName,
     };
 }
 
 pub mod visit {
-    pub use ringmaster_protocol::visit::{COOKIE, LIFETIME_MS, is_pass, pass};
+    pub use ringmaster_protocol::link_pass::{COOKIE, LIFETIME_MS, issue_pass as pass, verify_pass as is_pass};
 }

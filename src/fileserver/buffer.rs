@@ -1,5 +1,5 @@
-//! Buffers that are aligned for direct I/O. Large ones are reused, because the page faults of fresh memory cost more than the
-//! transfer itself.
+//! Buffers that are aligned for direct I/O. Large ones are reused, because the page faults of fresh memory cost more
+//! than the transfer itself.
 
 use std::mem;
 use std::ops::{Deref, DerefMut};
@@ -12,27 +12,28 @@ use ringmaster_platform::fs::DIRECT_ALIGNMENT;
 /// The capacity of the largest buffers that are reused.
 pub(crate) const POOLED_BYTES: usize = 1024 * 1024;
 
-static POOLS: [Pool; 2] = [
+static POOLS: [AlignedBufferPool; 2] = [
     // Enough for a dozen transfers, which use two each.
-    Pool::new(POOLED_BYTES, 24),
-    // Downloads fall back to single chunks when many stall. The allocator would keep half a MiB of those for each thread.
-    Pool::new(CHUNK_BYTES, 128),
+    AlignedBufferPool::new(POOLED_BYTES, 24),
+    // Downloads fall back to single chunks when many stall. The allocator would keep half a MiB of those for each
+    // thread.
+    AlignedBufferPool::new(CHUNK_BYTES, 128),
 ];
 
 /// The unused buffers of one capacity.
-struct Pool {
+struct AlignedBufferPool {
     capacity: usize,
     max_idle: usize,
     idle: Mutex<Vec<Vec<u8>>>,
 }
 
-impl Pool {
+impl AlignedBufferPool {
     const fn new(capacity: usize, max_idle: usize) -> Self {
         Self { capacity, max_idle, idle: Mutex::new(Vec::new()) }
     }
 
     /// The pool whose buffers hold `capacity` bytes and are less than twice as large.
-    fn of(capacity: usize) -> Option<&'static Self> {
+    fn for_capacity(capacity: usize) -> Option<&'static Self> {
         POOLS.iter().find(|pool| (pool.capacity / 2 + 1..=pool.capacity).contains(&capacity))
     }
 
@@ -42,7 +43,7 @@ impl Pool {
 }
 
 /// Bytes that begin at a multiple of [`DIRECT_ALIGNMENT`].
-pub(crate) struct Buffer {
+pub(crate) struct AlignedBuffer {
     /// Longer than the capacity by the alignment, since safe Rust cannot allocate aligned bytes.
     memory: Vec<u8>,
     start: usize,
@@ -50,10 +51,10 @@ pub(crate) struct Buffer {
     capacity: usize,
 }
 
-impl Buffer {
+impl AlignedBuffer {
     /// An empty buffer. It takes at most twice its capacity in memory, beside the alignment.
     pub(crate) fn with_capacity(capacity: usize) -> Self {
-        let pool = Pool::of(capacity);
+        let pool = AlignedBufferPool::for_capacity(capacity);
         let reused = pool.and_then(|pool| pool.idle().pop());
         let memory = reused.unwrap_or_else(|| vec![0; pool.map_or(capacity, |pool| pool.capacity) + DIRECT_ALIGNMENT]);
         let start = memory.as_ptr().addr().wrapping_neg() % DIRECT_ALIGNMENT;
@@ -80,7 +81,7 @@ impl Buffer {
     }
 }
 
-impl Deref for Buffer {
+impl Deref for AlignedBuffer {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -88,21 +89,21 @@ impl Deref for Buffer {
     }
 }
 
-impl DerefMut for Buffer {
+impl DerefMut for AlignedBuffer {
     fn deref_mut(&mut self) -> &mut [u8] {
         &mut self.memory[self.start..][..self.len]
     }
 }
 
-impl AsRef<[u8]> for Buffer {
+impl AsRef<[u8]> for AlignedBuffer {
     fn as_ref(&self) -> &[u8] {
         self
     }
 }
 
-impl Drop for Buffer {
+impl Drop for AlignedBuffer {
     fn drop(&mut self) {
-        if let Some(pool) = Pool::of(self.capacity) {
+        if let Some(pool) = AlignedBufferPool::for_capacity(self.capacity) {
             let mut idle = pool.idle();
             if idle.len() < pool.max_idle {
                 idle.push(mem::take(&mut self.memory));
@@ -118,7 +119,7 @@ mod tests {
     #[test]
     fn buffers_are_aligned_and_take_no_more_than_their_capacity() {
         for capacity in [0, 1, 5000, CHUNK_BYTES - 1, CHUNK_BYTES, POOLED_BYTES - 1, POOLED_BYTES, POOLED_BYTES + 1] {
-            let (mut buffer, bytes) = (Buffer::with_capacity(capacity), vec![7; capacity + 3]);
+            let (mut buffer, bytes) = (AlignedBuffer::with_capacity(capacity), vec![7; capacity + 3]);
             assert!(buffer.is_empty() && buffer.as_ptr().addr().is_multiple_of(DIRECT_ALIGNMENT));
             assert!(buffer.fill(&bytes[..capacity / 2]).is_empty());
             assert_eq!(buffer.fill(&bytes[capacity / 2..]).len(), 3);
@@ -129,7 +130,7 @@ mod tests {
     #[test]
     fn the_pools_are_bounded() {
         for pool in &POOLS {
-            let buffers: Vec<_> = (0..2 * pool.max_idle).map(|_| Buffer::with_capacity(pool.capacity)).collect();
+            let buffers: Vec<_> = (0..2 * pool.max_idle).map(|_| AlignedBuffer::with_capacity(pool.capacity)).collect();
             drop(buffers);
             assert!(pool.idle().len() <= pool.max_idle);
         }

@@ -9,15 +9,15 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::generation::GenerationGuard;
-use ringmaster_protocol::generation::Stamp;
-use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
-use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
+use ringmaster_protocol::generation::GenerationStamp;
+use ringmaster_protocol::inventory::{InventoryReport, InventoryResponse, InventorySum, InventorySumResponse};
+use ringmaster_protocol::join::{JoinRequest, JoinResponse};
 use ringmaster_protocol::problem::Problem;
 use ringmaster_protocol::registration::{
-    DISK_HEADER, HeartbeatAnswer, HeartbeatRequest, LOAD_HEADER, MACHINE_HEADER, MAX_DISK_BYTES, RegisterAnswer,
-    RegisterRequest,
+    DISK_HEADER, HeartbeatRequest, HeartbeatResponse, LOAD_HEADER, MACHINE_HEADER, MAX_DISK_BYTES, RegisterRequest,
+    RegisterResponse,
 };
-use ringmaster_trust::{Credentials, Expected, Members, SendError};
+use ringmaster_trust::{ExpectedPeer, HttpSendError, MemberClients, MemberCredentials};
 use ringmaster_types::{ClusterId, Generation, PublicKey};
 
 /// A later response is useless, because the next heartbeat has been sent by then.
@@ -28,24 +28,24 @@ const REGISTER_TIMEOUT: Duration = Duration::from_secs(10);
 const INVENTORY_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Enough for the addresses of ten thousand file servers.
-const MAX_ANSWER_BYTES: usize = 2 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CallError {
+pub(super) enum DirectoryCallError {
     #[error("it cannot be reached: {0}")]
     Unreachable(String),
     #[error("it refused the call ({status}): {detail}")]
     Refused { status: StatusCode, detail: String },
     #[error("its response is invalid: {0}")]
-    Nonsense(String),
+    InvalidResponse(String),
     #[error("{0}")]
     Generation(String),
 }
 
 #[derive(Clone)]
-pub(super) struct Calls {
-    credentials: Credentials,
-    members: Members,
+pub(super) struct DirectoryCalls {
+    credentials: MemberCredentials,
+    members: MemberClients,
     /// Sent with every call; see [`MACHINE_HEADER`].
     machine: String,
     /// Sent with every call; see [`DISK_HEADER`].
@@ -56,11 +56,11 @@ pub(super) struct Calls {
     guard: Option<Arc<GenerationGuard>>,
 }
 
-impl Calls {
-    pub(super) fn new(credentials: Credentials) -> Self {
+impl DirectoryCalls {
+    pub(super) fn new(credentials: MemberCredentials) -> Self {
         let build = |client: reqwest::ClientBuilder| client.tcp_nodelay(true).connect_timeout(CONNECT_TIMEOUT);
         Self {
-            members: Members::new(credentials.clone(), build),
+            members: MemberClients::new(credentials.clone(), build),
             credentials,
             machine: String::new(),
             disk: String::new(),
@@ -85,7 +85,7 @@ impl Calls {
         Self { guard: Some(guard), ..self }
     }
 
-    pub(super) fn stamp(&self) -> Stamp {
+    pub(super) fn stamp(&self) -> GenerationStamp {
         self.guard.as_ref().map(|guard| guard.own()).unwrap_or_default()
     }
 
@@ -97,7 +97,7 @@ impl Calls {
     }
 
     /// The public keys of the CAs that this server trusts.
-    pub(super) fn authorities(&self) -> Vec<PublicKey> {
+    pub(super) fn trusted_cas(&self) -> Vec<PublicKey> {
         self.credentials.authorities()
     }
 
@@ -107,27 +107,27 @@ impl Calls {
         node: &str,
         generation: Generation,
         readmission: Option<&JoinRequest>,
-        about: &RegisterRequest,
-    ) -> Result<RegisterAnswer, CallError> {
+        registration: &RegisterRequest,
+    ) -> Result<RegisterResponse, DirectoryCallError> {
         if let Some(request) = readmission {
             self.join(node, request).await?;
         }
-        let answer = self.post(format!("{node}/register"), about, REGISTER_TIMEOUT).await;
+        let result = self.post(format!("{node}/register"), registration, REGISTER_TIMEOUT).await;
         self.check_unchanged(generation)?;
-        answer
+        result
     }
 
     /// A response to a request of an earlier generation is void, even if it is a refusal.
-    fn check_unchanged(&self, generation: Generation) -> Result<(), CallError> {
+    fn check_unchanged(&self, generation: Generation) -> Result<(), DirectoryCallError> {
         let now = self.stamp().generation;
         if now == generation {
             return Ok(());
         }
-        Err(CallError::Generation(format!("generation {now} began during the call")))
+        Err(DirectoryCallError::Generation(format!("generation {now} began during the call")))
     }
 
     /// The only call that needs no client certificate.
-    pub(super) async fn join(&self, node: &str, request: &JoinRequest) -> Result<JoinAnswer, CallError> {
+    pub(super) async fn join(&self, node: &str, request: &JoinRequest) -> Result<JoinResponse, DirectoryCallError> {
         self.post(format!("{node}/join"), request, REGISTER_TIMEOUT).await
     }
 
@@ -136,16 +136,24 @@ impl Calls {
         node: &str,
         beat: &HeartbeatRequest,
         load: u8,
-    ) -> Result<HeartbeatAnswer, CallError> {
+    ) -> Result<HeartbeatResponse, DirectoryCallError> {
         self.load = Some(load);
         self.post(format!("{node}/heartbeat"), beat, HEARTBEAT_TIMEOUT).await
     }
 
-    pub(super) async fn inventory(&self, node: &str, report: &InventoryReport) -> Result<InventoryAnswer, CallError> {
+    pub(super) async fn inventory(
+        &self,
+        node: &str,
+        report: &InventoryReport,
+    ) -> Result<InventoryResponse, DirectoryCallError> {
         self.post(format!("{node}/inventory"), report, INVENTORY_TIMEOUT).await
     }
 
-    pub(super) async fn compare(&self, node: &str, sum: &InventorySum) -> Result<InventoryAgreement, CallError> {
+    pub(super) async fn compare(
+        &self,
+        node: &str,
+        sum: &InventorySum,
+    ) -> Result<InventorySumResponse, DirectoryCallError> {
         self.post(format!("{node}/inventory/sum"), sum, INVENTORY_TIMEOUT).await
     }
 
@@ -154,9 +162,9 @@ impl Calls {
         url: String,
         body: &impl Serialize,
         timeout: Duration,
-    ) -> Result<T, CallError> {
-        let client = self.members.client(Expected::AnyDirectory);
-        let client = client.map_err(|error| CallError::Unreachable(format!("{error:#}")))?;
+    ) -> Result<T, DirectoryCallError> {
+        let client = self.members.client(ExpectedPeer::AnyDirectory);
+        let client = client.map_err(|error| DirectoryCallError::Unreachable(format!("{error:#}")))?;
         let sent = self.stamp();
         let request = client.post(url).header(MACHINE_HEADER, &self.machine).header(DISK_HEADER, &self.disk);
         let mut request = request.json(body).timeout(timeout);
@@ -164,33 +172,35 @@ impl Calls {
             request = request.header(LOAD_HEADER, load.to_string());
         }
         let request = sent.headers().fold(request, |request, (name, value)| request.header(name, value));
-        let response = request.send().await.map_err(|error| CallError::Unreachable(chain(&error)))?;
+        let response = request.send().await.map_err(|error| DirectoryCallError::Unreachable(describe_error(&error)))?;
         let status = response.status();
         // A node that is still starting names no generation.
         if let Some(guard) = self.guard.as_ref().filter(|_| !status.is_server_error()) {
-            guard.check(response.headers()).await.map_err(CallError::Generation)?;
+            guard.check(response.headers()).await.map_err(DirectoryCallError::Generation)?;
             self.check_unchanged(sent.generation)?;
         }
         let body = read(response).await?;
         if status != StatusCode::OK {
             let detail = serde_json::from_slice::<Problem>(&body).map_or_else(|_| String::new(), |it| it.detail);
-            return Err(CallError::Refused { status, detail });
+            return Err(DirectoryCallError::Refused { status, detail });
         }
-        serde_json::from_slice(&body).map_err(|error| CallError::Nonsense(error.to_string()))
+        serde_json::from_slice(&body).map_err(|error| DirectoryCallError::InvalidResponse(error.to_string()))
     }
 }
 
-async fn read(mut response: Response) -> Result<Vec<u8>, CallError> {
+async fn read(mut response: Response) -> Result<Vec<u8>, DirectoryCallError> {
     let mut body = Vec::new();
-    while let Some(piece) = response.chunk().await.map_err(|error| CallError::Unreachable(chain(&error.into())))? {
-        if body.len() + piece.len() > MAX_ANSWER_BYTES {
-            return Err(CallError::Nonsense("it is too large".to_owned()));
+    while let Some(chunk) =
+        response.chunk().await.map_err(|error| DirectoryCallError::Unreachable(describe_error(&error.into())))?
+    {
+        if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+            return Err(DirectoryCallError::InvalidResponse("it is too large".to_owned()));
         }
-        body.extend_from_slice(&piece);
+        body.extend_from_slice(&chunk);
     }
     Ok(body)
 }
 
-fn chain(error: &SendError) -> String {
+fn describe_error(error: &HttpSendError) -> String {
     if error.is_timeout() { "the request timed out".to_owned() } else { error.to_string() }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::pace::Pace;
-use super::store::{CopyRecord, Reader, Store, StoreError};
+use super::store::{BlobStore, BlobStoreError, CopyReader, CopyRecord};
+use super::throttle::ByteThrottle;
 use super::transfer::{IntakeError, blocking};
 use ringmaster_types::{BlobId, CopyId};
 
@@ -15,15 +15,15 @@ use ringmaster_types::{BlobId, CopyId};
 /// # Errors
 /// `Missing` if the copy is absent or replaced at the start or the end; `Damaged`; `Io`.
 pub(super) async fn check(
-    store: &Arc<Store>,
+    store: &Arc<BlobStore>,
     blob_id: BlobId,
-    wanted: Option<CopyId>,
-    mut pace: Option<&mut Pace>,
+    expected: Option<CopyId>,
+    mut pace: Option<&mut ByteThrottle>,
 ) -> Result<CopyRecord, IntakeError> {
     let mut reader = open(store, blob_id).await?;
     let record = reader.record();
-    if wanted.is_some_and(|wanted| wanted != record.copy_id) {
-        return Err(StoreError::Missing.into());
+    if expected.is_some_and(|expected| expected != record.copy_id) {
+        return Err(BlobStoreError::Missing.into());
     }
     while !reader.is_done() {
         let (bytes, rest) = check_block(reader).await?;
@@ -35,18 +35,18 @@ pub(super) async fn check(
     }
     // An open copy stays readable after its deletion, so check that it still exists.
     let store = Arc::clone(store);
-    let now = blocking(move || store.head(blob_id)).await??;
-    if now.copy_id == record.copy_id { Ok(now) } else { Err(StoreError::Missing.into()) }
+    let current = blocking(move || store.head(blob_id)).await??;
+    if current.copy_id == record.copy_id { Ok(current) } else { Err(BlobStoreError::Missing.into()) }
 }
 
 /// Opens a copy for reading, bypassing the page cache.
-pub(super) async fn open(store: &Arc<Store>, blob_id: BlobId) -> Result<Reader, IntakeError> {
+pub(super) async fn open(store: &Arc<BlobStore>, blob_id: BlobId) -> Result<CopyReader, IntakeError> {
     let store = Arc::clone(store);
-    Ok(blocking(move || store.read(blob_id).map(Reader::past_cache)).await??)
+    Ok(blocking(move || store.read(blob_id).map(CopyReader::bypass_cache)).await??)
 }
 
 /// Verifies the next block. Returns its length and the reader.
-pub(super) async fn check_block(mut reader: Reader) -> Result<(u64, Reader), IntakeError> {
+pub(super) async fn check_block(mut reader: CopyReader) -> Result<(u64, CopyReader), IntakeError> {
     let (block, rest) = blocking(move || (reader.next_block(), reader)).await?;
     block.failure.map_or(Ok((block.bytes.len() as u64, rest)), |failure| Err(failure.into()))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::store::Store;
+use super::store::BlobStore;
 use super::transfer::blocking;
 use crate::hooks::tuned_delay;
 
@@ -15,10 +15,10 @@ fn period() -> Duration {
 }
 
 /// Runs until it is dropped.
-pub(super) async fn run(store: Arc<Store>) {
+pub(super) async fn run(store: Arc<BlobStore>) {
     loop {
         let work = Arc::clone(&store);
-        let more = match blocking(move || work.clear_up()).await {
+        let more = match blocking(move || work.compact()).await {
             Ok(Ok(more)) => more,
             Ok(Err(error)) => {
                 tracing::warn!(%error, "compaction cannot reclaim the space of deleted copies; retrying");

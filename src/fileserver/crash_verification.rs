@@ -10,48 +10,50 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::check::check;
-use super::identity::Identity;
-use super::membership::held;
-use super::store::{Store, StoreError, Swept};
-use super::transfer::{IntakeError, ask, blocking};
-use crate::hooks::RarePath;
+use super::identity::FileServerIdentity;
+use super::membership::lock_identity;
+use super::store::{BlobStore, BlobStoreError, SegmentScrubStats};
+use super::transfer::{IntakeError, blocking, query_store};
+use crate::hooks::FileServerRarePath;
 use ringmaster_types::BlobId;
 
 /// Names this task in log messages about disk errors.
-const WHAT: &str = "crash verification";
-const DISK_PAUSE: Duration = Duration::from_secs(5);
+const TASK_NAME: &str = "crash verification";
+const DISK_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How often to check whether all damage has been reported to the directory.
-const TOLD: Duration = Duration::from_millis(50);
+const DAMAGE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct CrashVerification {
-    store: Arc<Store>,
-    identity: Arc<Mutex<Identity>>,
+    store: Arc<BlobStore>,
+    identity: Arc<Mutex<FileServerIdentity>>,
 }
 
 impl CrashVerification {
-    pub(super) const fn new(store: Arc<Store>, identity: Arc<Mutex<Identity>>) -> Self {
+    pub(super) const fn new(store: Arc<BlobStore>, identity: Arc<Mutex<FileServerIdentity>>) -> Self {
         Self { store, identity }
     }
 
     /// Runs a pending crash verification. Call it right after an inventory, so that the directory knows which copies
     /// are missing. `misses` is the store's count from before that inventory. If it has grown, a loss may have gone
     /// unreported, and the next inventory decides.
-    pub(super) async fn vouch(&self, misses: u64) {
-        let doubt = held(&self.identity).doubt();
-        let Some(doubt) = doubt else { return };
-        let (mut copies, mut damaged) = self.read_packs(doubt.pack).await;
-        let first_ms = doubt.first_ms;
-        let lately = loop {
-            if let Some(lately) = ask(&self.store, WHAT, DISK_PAUSE, move |store| store.stored_lately(first_ms)).await {
-                break lately;
+    pub(super) async fn verify(&self, misses: u64) {
+        let unverified = lock_identity(&self.identity).unverified_writes();
+        let Some(unverified) = unverified else { return };
+        let (mut copies, mut damaged) = self.read_packs(unverified.pack).await;
+        let first_ms = unverified.first_ms;
+        let recent = loop {
+            if let Some(recent) =
+                query_store(&self.store, TASK_NAME, DISK_RETRY_DELAY, move |store| store.recent_files(first_ms)).await
+            {
+                break recent;
             }
         };
-        for blob_id in lately {
+        for blob_id in recent {
             copies += 1;
             damaged += u64::from(self.is_damaged(blob_id).await);
         }
         while self.store.has_damage_to_report() {
-            tokio::time::sleep(TOLD).await;
+            tokio::time::sleep(DAMAGE_POLL_INTERVAL).await;
         }
         if self.store.misses() != misses {
             tracing::warn!(
@@ -60,10 +62,10 @@ impl CrashVerification {
             );
             return;
         }
-        while let Err(error) = self.settle().await {
-            self.put_off(&error).await;
+        while let Err(error) = self.mark_verified().await {
+            self.log_and_pause(&error).await;
         }
-        RarePath::CrashVerified.reached();
+        FileServerRarePath::CrashVerified.reached();
         tracing::info!(copies, damaged, "crash verification finished: the remaining copies count as valid again");
     }
 
@@ -71,9 +73,11 @@ impl CrashVerification {
     async fn read_packs(&self, first: u32) -> (u64, u64) {
         let (mut after, mut copies, mut damaged) = (first.checked_sub(1), 0, 0);
         loop {
-            let sweep = move |store: &Store| store.sweep(after, u32::MAX);
-            let Some(swept) = ask(&self.store, WHAT, DISK_PAUSE, sweep).await else { continue };
-            let Some(Swept { segment, copies: read, damaged: bad, .. }) = swept else { return (copies, damaged) };
+            let sweep = move |store: &BlobStore| store.scrub_segment(after, u32::MAX);
+            let Some(swept) = query_store(&self.store, TASK_NAME, DISK_RETRY_DELAY, sweep).await else { continue };
+            let Some(SegmentScrubStats { segment, copies: read, damaged: bad, .. }) = swept else {
+                return (copies, damaged);
+            };
             (after, copies, damaged) = (Some(segment), copies + read, damaged + bad);
         }
     }
@@ -81,21 +85,21 @@ impl CrashVerification {
     async fn is_damaged(&self, blob_id: BlobId) -> bool {
         loop {
             match check(&self.store, blob_id, None, None).await {
-                Ok(_) | Err(IntakeError::Store(StoreError::Missing | StoreError::Newer(_))) => return false,
-                Err(IntakeError::Store(StoreError::Damaged { .. })) => return true,
-                Err(error) => self.put_off(&error.to_string()).await,
+                Ok(_) | Err(IntakeError::Store(BlobStoreError::Missing | BlobStoreError::Newer(_))) => return false,
+                Err(IntakeError::Store(BlobStoreError::Damaged { .. })) => return true,
+                Err(error) => self.log_and_pause(&error.to_string()).await,
             }
         }
     }
 
-    async fn settle(&self) -> Result<(), String> {
+    async fn mark_verified(&self) -> Result<(), String> {
         let (store, identity) = (Arc::clone(&self.store), Arc::clone(&self.identity));
-        let settled = blocking(move || store.insisting(|| held(&identity).vouch())).await;
-        settled.map_err(|error| error.to_string())?.map_err(|error| format!("{error:#}"))
+        let result = blocking(move || store.retry_with_reserve(|| lock_identity(&identity).mark_verified())).await;
+        result.map_err(|error| error.to_string())?.map_err(|error| format!("{error:#}"))
     }
 
-    async fn put_off(&self, error: &str) {
-        tracing::error!(error, "{WHAT} failed; retrying");
-        tokio::time::sleep(DISK_PAUSE).await;
+    async fn log_and_pause(&self, error: &str) {
+        tracing::error!(error, "{TASK_NAME} failed; retrying");
+        tokio::time::sleep(DISK_RETRY_DELAY).await;
     }
 }

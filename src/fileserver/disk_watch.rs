@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::MissedTickBehavior;
 
-use super::store::Store;
+use super::store::BlobStore;
 use crate::hooks::tuned_delay;
 use ringmaster_platform::task;
 
@@ -14,13 +14,13 @@ fn tick() -> Duration {
 }
 
 /// Runs until dropped. Only one probe runs at a time, and its age reveals a hung disk.
-pub(super) async fn run(store: Arc<Store>) {
+pub(super) async fn run(store: Arc<BlobStore>) {
     let mut ticks = tokio::time::interval(tick());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut probe: Option<task::BlockingTask<()>> = None;
     loop {
         ticks.tick().await;
-        store.notice_a_hang();
+        store.detect_hang();
         if probe.as_ref().is_none_or(task::BlockingTask::is_finished) && store.is_probe_due() {
             let store = Arc::clone(&store);
             probe = Some(task::spawn_blocking(move || store.probe()));

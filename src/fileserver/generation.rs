@@ -1,35 +1,35 @@
 //! Keeps this file server with one generation of its cluster.
 //!
-//! Every message from a directory node passes [`GenerationGuard::check`], whether it is a request or a response. A newer
-//! generation is written to disk before the message takes effect; an older or rival one is refused.
+//! Every message from a directory node passes [`GenerationGuard::check`], whether it is a request or a response. A
+//! newer generation is written to disk before the message takes effect; an older or rival one is refused.
 
 use std::sync::{Arc, Weak};
 
 use http::HeaderMap;
 use parking_lot::{Mutex, RwLock};
 
-use super::identity::{Identity, held};
-use super::store::Store;
+use super::identity::{FileServerIdentity, lock_identity};
+use super::store::BlobStore;
 use super::transfer::blocking;
-use crate::hooks::RarePath;
-use ringmaster_protocol::generation::Stamp;
-use ringmaster_types::{ClusterId, Generation, Relation};
+use crate::hooks::FileServerRarePath;
+use ringmaster_protocol::generation::GenerationStamp;
+use ringmaster_types::{ClusterId, Generation, GenerationRelation};
 
 pub(super) struct GenerationGuard {
     /// Weak, so that a lingering connection does not keep the data directory locked.
-    identity: Weak<Mutex<Identity>>,
-    store: Arc<Store>,
+    identity: Weak<Mutex<FileServerIdentity>>,
+    store: Arc<BlobStore>,
     /// A cache of the stored stamp, which requests can read without waiting for a write.
-    own: RwLock<Stamp>,
+    own: RwLock<GenerationStamp>,
 }
 
 impl GenerationGuard {
-    pub(super) fn new(identity: &Arc<Mutex<Identity>>, store: Arc<Store>) -> Arc<Self> {
-        let own = RwLock::new(held(identity).stamp());
+    pub(super) fn new(identity: &Arc<Mutex<FileServerIdentity>>, store: Arc<BlobStore>) -> Arc<Self> {
+        let own = RwLock::new(lock_identity(identity).stamp());
         Arc::new(Self { identity: Arc::downgrade(identity), store, own })
     }
 
-    pub(super) fn own(&self) -> Stamp {
+    pub(super) fn own(&self) -> GenerationStamp {
         *self.own.read()
     }
 
@@ -44,13 +44,13 @@ impl GenerationGuard {
     /// # Errors
     /// A sentence that says why the message must be ignored.
     pub(super) async fn check(self: &Arc<Self>, headers: &HeaderMap) -> Result<(), String> {
-        let theirs = Stamp::read(|name| headers.get(name).map(|value| value.as_bytes()))?.unwrap_or_default();
+        let theirs = GenerationStamp::read(|name| headers.get(name).map(|value| value.as_bytes()))?.unwrap_or_default();
         let own = self.own();
         if theirs.is_foreign_to(own) {
             return Ok(());
         }
         let (theirs, mut own) = (theirs.generation, own.generation);
-        if theirs.relative_to(own) == Relation::Newer {
+        if theirs.relative_to(own) == GenerationRelation::Newer {
             let this = Arc::clone(self);
             let adopted = blocking(move || this.adopt(theirs)).await.unwrap_or_else(|error| Err(error.into()));
             own = adopted.map_err(|error| format!("cannot store generation {theirs}: {error:#}"))?;
@@ -68,12 +68,12 @@ impl GenerationGuard {
     /// Returns the generation that this server has afterwards. Of two rivals that arrive together, the first one wins.
     fn adopt(&self, newer: Generation) -> anyhow::Result<Generation> {
         let identity = self.identity.upgrade().ok_or_else(|| anyhow::anyhow!("the file server is stopping"))?;
-        self.store.insisting(|| {
-            let mut identity = held(&identity);
-            if newer.relative_to(identity.stamp().generation) == Relation::Newer {
+        self.store.retry_with_reserve(|| {
+            let mut identity = lock_identity(&identity);
+            if newer.relative_to(identity.stamp().generation) == GenerationRelation::Newer {
                 identity.enter_generation(newer)?;
                 self.own.write().generation = newer;
-                RarePath::GenerationAdopted.reached();
+                FileServerRarePath::GenerationAdopted.reached();
                 tracing::warn!(generation = %newer, "the cluster was recovered: earlier directory nodes are refused");
             }
             Ok(identity.stamp().generation)

@@ -9,7 +9,7 @@ use ringmaster_types::{BlobId, CopyId, rare_paths, simulated_bugs};
 
 rare_paths! {
     /// Paths of a file server that tests seldom reach.
-    pub enum RarePath {
+    pub enum FileServerRarePath {
         PackCompacted = "pack compacted",
         SegmentUnlinked = "pack segment unlinked",
         SegmentMissingAtStart = "pack segment missing at start",
@@ -42,14 +42,16 @@ rare_paths! {
 
 simulated_bugs! {
     /// Bugs of a file server that the simulator must find.
-    pub enum Bug {
+    pub enum FileServerBug {
         /// A finished segment in which the index counts no copy is unlinked without being read.
         UnlinkUncountedSegment = "unlink_uncounted_segment",
-        /// Segments are not searched for records that the index lacks. That search would hide `unlink_uncounted_segment`.
+        /// Segments are not searched for records that the index lacks. That search would hide
+        /// `unlink_uncounted_segment`.
         NoSegmentExamination = "no_segment_examination",
         /// Inventories trust the index, and do not check that the segments exist.
         InventoryIgnoresSegments = "inventory_ignores_segments",
-        /// A start adds pack records to the index without syncing them. It skips both syncs, because each hides the other.
+        /// A start adds pack records to the index without syncing them. It skips both syncs, because each hides the
+        /// other.
         NoReplaySync = "no_pack_replay_sync",
         /// The directory's log position is stored but ignored, so a directory that was rolled back is obeyed.
         NoLogPositionGuard = "no_log_position_guard",
@@ -58,21 +60,22 @@ simulated_bugs! {
 
 /// Event: a copy is durable, and its receipt is about to be sent. It is repeated if the same copy is stored again.
 #[derive(Clone, Copy, Debug)]
-pub struct Stored {
+pub struct CopyStoredEvent {
     pub blob_id: BlobId,
     pub copy_id: CopyId,
 }
 
-/// Event: a receipt is about to be sent for a copy that was found in place. Its bytes may be damaged, but it is durable.
+/// Event: a receipt is about to be sent for a copy that was found in place. Its bytes may be damaged, but it is
+/// durable.
 #[derive(Clone, Copy, Debug)]
-pub struct Confirmed {
+pub struct CopyConfirmedEvent {
     pub blob_id: BlobId,
     pub copy_id: CopyId,
 }
 
 /// Event: the store erases a copy. If the disk or the power fails next, the copy may survive.
 #[derive(Clone, Copy, Debug)]
-pub struct Erased {
+pub struct CopyErasedEvent {
     pub blob_id: BlobId,
     /// `None` if the copy's record is unreadable.
     pub copy_id: Option<CopyId>,
@@ -80,7 +83,8 @@ pub struct Erased {
     pub replaced_by: Option<CopyId>,
 }
 
-/// Event: the server is about to act on the assumption that a file would survive a power cut, with its name and all its bytes.
+/// Event: the server is about to act on the assumption that a file would survive a power cut, with its name and all its
+/// bytes.
 #[derive(Clone, Debug)]
 pub struct FileReliedOn(pub PathBuf);
 
@@ -100,7 +104,8 @@ pub enum InventoryRound {
     Finished,
 }
 
-/// Event: the server tells the operator that the disk has lost a file. A crash or a power cut alone must never cause this.
+/// Event: the server tells the operator that the disk has lost a file. A crash or a power cut alone must never cause
+/// this.
 #[derive(Clone, Copy, Debug)]
 pub enum LossReported {
     Segment,

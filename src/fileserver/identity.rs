@@ -12,14 +12,14 @@ use crate::hooks::FileReliedOn;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{self, File, TryLockError};
 use ringmaster_platform::host;
-use ringmaster_protocol::generation::Stamp;
+use ringmaster_protocol::generation::GenerationStamp;
 use ringmaster_types::simulation::observe;
 use ringmaster_types::{ClusterId, Generation, Incarnation, ServerId, ServerUuid};
 
-const IDENTITY: &str = "server.json";
-const LOCK: &str = "lock";
+const IDENTITY_FILE: &str = "server.json";
+const LOCK_FILE: &str = "lock";
 /// Marks the data directory of a directory node.
-const DIRECTORY_IDENTITY: &str = "node.json";
+const NODE_IDENTITY_FILE: &str = "node.json";
 const FORMAT: u32 = 3;
 /// Written only after a recovery, so that an upgrade can be rolled back until then. A release that knows no generations
 /// must refuse the folder, or it would obey the directory that the recovery has replaced.
@@ -27,14 +27,14 @@ const FORMAT_WITH_GENERATION: u32 = 4;
 
 /// A data directory that belongs to this process alone for as long as this value lives.
 #[derive(Debug)]
-pub(super) struct Identity {
+pub(super) struct FileServerIdentity {
     dir: PathBuf,
-    record: Record,
+    record: ServerIdentityRecord,
     _lock: File,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Record {
+struct ServerIdentityRecord {
     format: u32,
     /// Some files may still be in the layout of an earlier format.
     #[serde(default)]
@@ -56,7 +56,7 @@ struct Record {
     closed: bool,
     /// Set while crash verification is pending.
     #[serde(default)]
-    doubt: Option<Doubt>,
+    doubt: Option<UnverifiedWrites>,
     /// The newest cluster generation that the server has seen.
     #[serde(default, skip_serializing_if = "Generation::is_original")]
     generation: Generation,
@@ -68,7 +68,7 @@ struct Record {
 /// The writes to verify after a machine crash. Every acknowledged write was synced, but some disks lose synced data, so
 /// no earlier copy counts until the latest writes are verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Doubt {
+pub(super) struct UnverifiedWrites {
     /// The time of the first admission after an unverified crash, in Unix milliseconds of the cluster's agreed time.
     pub(super) first_ms: u64,
     /// The first pack segment that may have lost data.
@@ -87,8 +87,8 @@ pub fn uuid_of(dir: &Path) -> anyhow::Result<Option<ServerUuid>> {
 ///
 /// # Errors
 /// When its record cannot be read.
-pub fn stamp_of(dir: &Path) -> anyhow::Result<Option<Stamp>> {
-    Ok(read(dir)?.map(|record| Stamp::new(record.cluster_id, record.generation)))
+pub fn stamp_of(dir: &Path) -> anyhow::Result<Option<GenerationStamp>> {
+    Ok(read(dir)?.map(|record| GenerationStamp::new(record.cluster_id, record.generation)))
 }
 
 /// Whether opening `dir` would migrate it, after which its earlier release refuses it.
@@ -100,7 +100,7 @@ pub(super) fn is_outdated(dir: &Path) -> anyhow::Result<bool> {
 pub(super) fn check_in_place(dir: &Path, uuid: ServerUuid) -> anyhow::Result<()> {
     let is_elsewhere = match read(dir) {
         Ok(Some(record)) => record.uuid != uuid,
-        Ok(None) => matches!(fs::try_exists(dir.join(LOCK)), Ok(false)),
+        Ok(None) => matches!(fs::try_exists(dir.join(LOCK_FILE)), Ok(false)),
         Err(_) => false,
     };
     if is_elsewhere {
@@ -110,17 +110,17 @@ pub(super) fn check_in_place(dir: &Path, uuid: ServerUuid) -> anyhow::Result<()>
 }
 
 /// A panic leaves the record as it is on disk, because memory is changed after the write.
-pub(super) fn held(identity: &Mutex<Identity>) -> MutexGuard<'_, Identity> {
+pub(super) fn lock_identity(identity: &Mutex<FileServerIdentity>) -> MutexGuard<'_, FileServerIdentity> {
     identity.lock()
 }
 
 /// The previous and next incarnation that a registration reports. All requests for one admission carry the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Coming {
+pub(super) struct PendingRegistration {
     pub(super) last: Option<Incarnation>,
     pub(super) next: Incarnation,
     /// The machine crashed, so the stored copies are unverified.
-    pub(super) doubts: bool,
+    pub(super) needs_verification: bool,
 }
 
 /// The reason why an admission could not be recorded.
@@ -132,15 +132,15 @@ pub(super) enum AdmitError {
     Disk(anyhow::Error),
 }
 
-impl Identity {
+impl FileServerIdentity {
     /// Locks a data directory, creating it if needed.
     ///
     /// # Errors
     /// When it belongs to a directory node, is in use, or cannot be read or written.
     pub(super) fn open(dir: &Path, clock: &SharedClock) -> anyhow::Result<Self> {
         fs::make_folders(dir, 0o777).with_context(|| format!("cannot create the data directory {}", dir.display()))?;
-        fs::close_folder(dir)?;
-        if fs::exists(dir.join(DIRECTORY_IDENTITY)) {
+        fs::make_folder_private(dir)?;
+        if fs::exists(dir.join(NODE_IDENTITY_FILE)) {
             bail!(
                 "{} is the data directory of a directory node: give the file server its own `server.data_dir`",
                 dir.display()
@@ -152,17 +152,18 @@ impl Identity {
             None => {
                 if fs::exists(dir.join("blobs")) {
                     bail!(
-                        "{} holds blobs but no {IDENTITY}, so their owner is unknown: restore the file, or move the \
+                        "{} holds blobs but no {IDENTITY_FILE}, so their owner is unknown: restore the file, or move the \
                          folder aside and let this machine join as a new file server",
                         dir.display()
                     );
                 }
-                // An operator or a killed process may have created the folder and those above it without syncing their names.
+                // An operator or a killed process may have created the folder and those above it without syncing their
+                // names.
                 for parent in dir.ancestors().filter(|folder| folder.file_name().is_some()).map(fs::folder_of) {
                     fs::sync_folder(parent).with_context(|| format!("cannot sync {}", parent.display()))?;
                 }
                 let uuid = ServerUuid(clock.random_u128());
-                let record = Record {
+                let record = ServerIdentityRecord {
                     format: FORMAT,
                     migrating: false,
                     uuid,
@@ -193,14 +194,18 @@ impl Identity {
             return Ok(());
         }
         tracing::info!("migrating the data directory from an earlier release, which can no longer use it afterwards");
-        self.save(Record { format: FORMAT.max(self.record.format), migrating: true, ..self.record.clone() })?;
+        self.save(ServerIdentityRecord {
+            format: FORMAT.max(self.record.format),
+            migrating: true,
+            ..self.record.clone()
+        })?;
         migrate(&self.dir).with_context(|| {
             format!(
                 "the migration of {} is incomplete, and no data is lost: fix the cause, then start this release again",
                 self.dir.display()
             )
         })?;
-        self.save(Record { migrating: false, ..self.record.clone() })
+        self.save(ServerIdentityRecord { migrating: false, ..self.record.clone() })
     }
 
     pub(super) const fn uuid(&self) -> ServerUuid {
@@ -212,8 +217,8 @@ impl Identity {
         Some((self.record.cluster_id?, self.record.server_id?))
     }
 
-    pub(super) const fn stamp(&self) -> Stamp {
-        Stamp::new(self.record.cluster_id, self.record.generation)
+    pub(super) const fn stamp(&self) -> GenerationStamp {
+        GenerationStamp::new(self.record.cluster_id, self.record.generation)
     }
 
     /// The generation that admitted this server last.
@@ -226,7 +231,7 @@ impl Identity {
     /// # Errors
     /// When it cannot be written.
     pub(super) fn enter_generation(&mut self, generation: Generation) -> anyhow::Result<()> {
-        self.save(Record { format: FORMAT_WITH_GENERATION, generation, ..self.record.clone() })
+        self.save(ServerIdentityRecord { format: FORMAT_WITH_GENERATION, generation, ..self.record.clone() })
     }
 
     /// Starts a registration with a new incarnation, which is persisted before it is sent. An unfinished registration,
@@ -234,27 +239,27 @@ impl Identity {
     ///
     /// # Errors
     /// If the record cannot be written.
-    pub(super) fn begin_coming(&mut self, clock: &SharedClock) -> anyhow::Result<Coming> {
+    pub(super) fn begin_registration(&mut self, clock: &SharedClock) -> anyhow::Result<PendingRegistration> {
         let next = match self.record.pending {
             Some(pending) => pending,
             None => {
                 let next = Incarnation(clock.random_u128());
-                self.save(Record { pending: Some(next), ..self.record.clone() })?;
+                self.save(ServerIdentityRecord { pending: Some(next), ..self.record.clone() })?;
                 next
             }
         };
-        let doubts = self.went_down();
-        if doubts {
+        let needs_verification = self.machine_crashed();
+        if needs_verification {
             tracing::warn!(
                 "the machine crashed while the file server was running: its copies do not count until they are \
                  compared with the directory and the latest writes are verified"
             );
         }
-        Ok(Coming { last: self.record.incarnation, next, doubts })
+        Ok(PendingRegistration { last: self.record.incarnation, next, needs_verification })
     }
 
     /// Whether the machine went down while the file server was running, since the last admission.
-    fn went_down(&self) -> bool {
+    fn machine_crashed(&self) -> bool {
         self.was_interrupted() && (self.record.boot.is_none() || self.record.boot != boot())
     }
 
@@ -267,13 +272,13 @@ impl Identity {
     ///
     /// # Errors
     /// If the record cannot be written.
-    pub(super) fn distrust(&mut self) -> anyhow::Result<()> {
+    pub(super) fn mark_crashed(&mut self) -> anyhow::Result<()> {
         tracing::warn!("this disk was not closed cleanly, and is now treated as after a crash of the machine");
-        self.save(Record { boot: None, closed: false, ..self.record.clone() })
+        self.save(ServerIdentityRecord { boot: None, closed: false, ..self.record.clone() })
     }
 
     /// The writes that still await crash verification.
-    pub(super) const fn doubt(&self) -> Option<Doubt> {
+    pub(super) const fn unverified_writes(&self) -> Option<UnverifiedWrites> {
         self.record.doubt
     }
 
@@ -281,8 +286,8 @@ impl Identity {
     ///
     /// # Errors
     /// If the record cannot be written.
-    pub(super) fn vouch(&mut self) -> anyhow::Result<()> {
-        self.save(Record { doubt: None, ..self.record.clone() })
+    pub(super) fn mark_verified(&mut self) -> anyhow::Result<()> {
+        self.save(ServerIdentityRecord { doubt: None, ..self.record.clone() })
     }
 
     /// Records the admission of `next`. The first admission permanently binds the data directory to the cluster. After
@@ -295,20 +300,23 @@ impl Identity {
         (cluster_id, admitted_in): (ClusterId, Generation),
         (server_id, rejoins): (ServerId, bool),
         next: Incarnation,
-        unsure: Doubt,
+        unverified: UnverifiedWrites,
     ) -> Result<(), AdmitError> {
         self.check_bound(cluster_id, server_id, rejoins).map_err(AdmitError::Foreign)?;
         if self.record.pending != Some(next) {
             // Two nodes admitted the same registration, and this is the second response.
             return Ok(());
         }
-        let doubt = if self.went_down() {
-            let first = self.record.doubt.unwrap_or(unsure);
-            Some(Doubt { first_ms: first.first_ms.min(unsure.first_ms), pack: first.pack.min(unsure.pack) })
+        let doubt = if self.machine_crashed() {
+            let first = self.record.doubt.unwrap_or(unverified);
+            Some(UnverifiedWrites {
+                first_ms: first.first_ms.min(unverified.first_ms),
+                pack: first.pack.min(unverified.pack),
+            })
         } else {
             self.record.doubt
         };
-        let record = Record {
+        let record = ServerIdentityRecord {
             doubt,
             admitted_in,
             cluster_id: Some(cluster_id),
@@ -327,8 +335,8 @@ impl Identity {
     ///
     /// # Errors
     /// If the record cannot be written.
-    pub(super) fn end_in_order(&mut self) -> anyhow::Result<()> {
-        self.save(Record { closed: !self.went_down(), ..self.record.clone() })
+    pub(super) fn record_clean_shutdown(&mut self) -> anyhow::Result<()> {
+        self.save(ServerIdentityRecord { closed: !self.machine_crashed(), ..self.record.clone() })
     }
 
     /// Only a server that `rejoins` an index which may not know it accepts another id.
@@ -352,11 +360,11 @@ impl Identity {
         }
     }
 
-    fn save(&mut self, record: Record) -> anyhow::Result<()> {
+    fn save(&mut self, record: ServerIdentityRecord) -> anyhow::Result<()> {
         // An empty mount point, or another disk, must not get this identity.
         check_in_place(&self.dir, self.record.uuid)?;
         write(&self.dir, &record)?;
-        observe(|| FileReliedOn(self.dir.join(IDENTITY)));
+        observe(|| FileReliedOn(self.dir.join(IDENTITY_FILE)));
         self.record = record;
         Ok(())
     }
@@ -368,7 +376,7 @@ fn boot() -> Option<String> {
 }
 
 fn lock(dir: &Path) -> anyhow::Result<File> {
-    let path = dir.join(LOCK);
+    let path = dir.join(LOCK_FILE);
     let file = fs::private()
         .create(true)
         .truncate(false)
@@ -387,14 +395,14 @@ fn lock(dir: &Path) -> anyhow::Result<File> {
     }
 }
 
-fn read(dir: &Path) -> anyhow::Result<Option<Record>> {
-    let path = dir.join(IDENTITY);
+fn read(dir: &Path) -> anyhow::Result<Option<ServerIdentityRecord>> {
+    let path = dir.join(IDENTITY_FILE);
     let text = match fs::read(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
     };
-    let record: Record = serde_json::from_slice(&text).with_context(|| {
+    let record: ServerIdentityRecord = serde_json::from_slice(&text).with_context(|| {
         format!("{} is damaged: restore it from a backup, because it identifies the owner of the blobs", path.display())
     })?;
     if record.format > FORMAT_WITH_GENERATION {
@@ -403,8 +411,8 @@ fn read(dir: &Path) -> anyhow::Result<Option<Record>> {
     Ok(Some(record))
 }
 
-fn write(dir: &Path, record: &Record) -> anyhow::Result<()> {
-    let path = dir.join(IDENTITY);
+fn write(dir: &Path, record: &ServerIdentityRecord) -> anyhow::Result<()> {
+    let path = dir.join(IDENTITY_FILE);
     let temporary = dir.join("server.json.tmp");
     let save = || -> std::io::Result<()> {
         let mut file = fs::private().create(true).truncate(true).open(&temporary)?;
@@ -422,28 +430,30 @@ mod tests {
     use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
-    fn a_second_power_cut_takes_nothing_from_what_the_first_has_put_in_doubt() {
+    fn second_power_cut_does_not_shrink_unverified_range() {
         let (dir, clock) = (tempfile::TempDir::new().expect("a temporary directory"), SharedClock::system());
-        let after_a_cut = |unsure: Doubt| {
-            let mut identity = Identity::open(dir.path(), &clock).expect("it opens");
+        let after_power_cut = |unverified: UnverifiedWrites| {
+            let mut identity = FileServerIdentity::open(dir.path(), &clock).expect("it opens");
             identity.record.boot = Some("another".to_owned());
-            let next = identity.begin_coming(&clock).expect("written").next;
-            identity.admit((ClusterId(1), Generation::ORIGINAL), (ServerId(1), false), next, unsure).expect("admitted");
+            let next = identity.begin_registration(&clock).expect("written").next;
+            identity
+                .admit((ClusterId(1), Generation::ORIGINAL), (ServerId(1), false), next, unverified)
+                .expect("admitted");
             identity
         };
-        let (first, second) = (Doubt { first_ms: 5, pack: 2 }, Doubt { first_ms: 9, pack: 7 });
-        assert_eq!(after_a_cut(first).doubt(), None, "it held nothing");
-        assert_eq!(after_a_cut(first).doubt(), Some(first));
-        assert_eq!(after_a_cut(second).doubt(), Some(first));
-        after_a_cut(second).vouch().expect("written");
-        assert_eq!(after_a_cut(second).doubt(), Some(second));
+        let (first, second) = (UnverifiedWrites { first_ms: 5, pack: 2 }, UnverifiedWrites { first_ms: 9, pack: 7 });
+        assert_eq!(after_power_cut(first).unverified_writes(), None, "it held nothing");
+        assert_eq!(after_power_cut(first).unverified_writes(), Some(first));
+        assert_eq!(after_power_cut(second).unverified_writes(), Some(first));
+        after_power_cut(second).mark_verified().expect("written");
+        assert_eq!(after_power_cut(second).unverified_writes(), Some(second));
     }
 
     #[test]
-    fn server_json_that_is_bent() {
+    fn fuzz_server_json() {
         let dir = tempfile::TempDir::new().expect("a temporary directory");
-        drop(Identity::open(dir.path(), &SharedClock::system()).expect("a fresh one"));
-        let path = dir.path().join(IDENTITY);
+        drop(FileServerIdentity::open(dir.path(), &SharedClock::system()).expect("a fresh one"));
+        let path = dir.path().join(IDENTITY_FILE);
         let valid = std::fs::read(&path).expect("it was made");
         try_bytes(&[&valid], |bytes| {
             std::fs::write(&path, bytes).expect("written");

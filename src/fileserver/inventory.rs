@@ -11,11 +11,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::crash_verification::CrashVerification;
-use super::metrics::Metrics;
-use super::report::Reporter;
-use super::store::{Listed, Store};
-use super::transfer::ask;
-use crate::hooks::{InventoryRound, RarePath, tuned_count};
+use super::metrics::FileServerMetrics;
+use super::report::InventoryReportSender;
+use super::store::{BlobStore, ListedBlob};
+use super::transfer::query_store;
+use crate::hooks::{FileServerRarePath, InventoryRound, tuned_count};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::blob::{InventoryCopy, InventoryItem, MAX_INVENTORY_ITEMS};
 use ringmaster_protocol::inventory::{InventoryReport, InventorySum};
@@ -23,52 +23,52 @@ use ringmaster_types::simulation::observe;
 use ringmaster_types::{BlobId, CopySum, Epoch, ServerId};
 
 /// Names this task in log messages about disk errors.
-const WHAT: &str = "the inventory";
-const DISK_PAUSE: Duration = Duration::from_secs(5);
+const TASK_NAME: &str = "the inventory";
+const DISK_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// A periodic round pauses after each range for as long as the range took, up to this limit.
-const MAX_REST: Duration = Duration::from_secs(5);
+const MAX_RANGE_PAUSE: Duration = Duration::from_secs(5);
 
-pub(super) struct Inventory {
-    store: Arc<Store>,
-    metrics: Arc<Metrics>,
+pub(super) struct InventoryTask {
+    store: Arc<BlobStore>,
+    metrics: Arc<FileServerMetrics>,
     clock: SharedClock,
-    reporter: Reporter,
-    vouching: CrashVerification,
+    reporter: InventoryReportSender,
+    crash_verification: CrashVerification,
 }
 
-impl Inventory {
+impl InventoryTask {
     pub(super) const fn new(
-        store: Arc<Store>,
-        metrics: Arc<Metrics>,
+        store: Arc<BlobStore>,
+        metrics: Arc<FileServerMetrics>,
         clock: SharedClock,
-        reporter: Reporter,
-        vouching: CrashVerification,
+        reporter: InventoryReportSender,
+        crash_verification: CrashVerification,
     ) -> Self {
-        Self { store, metrics, clock, reporter, vouching }
+        Self { store, metrics, clock, reporter, crash_verification }
     }
 
     /// Runs until dropped.
     pub(super) async fn run(mut self) {
         // After a recovery the server may rejoin under a new id, whose epochs start again.
-        let mut told = None;
-        let mut begun = Instant::now();
+        let mut reported = None;
+        let mut started = Instant::now();
         loop {
             let (server_id, epoch) = self.reporter.admitted().await;
-            if told == Some((server_id, epoch)) {
-                let due = begun + self.reporter.interval();
+            if reported == Some((server_id, epoch)) {
+                let due = started + self.reporter.interval();
                 if Instant::now() < due {
                     tokio::select! {
                         () = tokio::time::sleep_until(due) => {}
-                        () = self.reporter.learned() => {}
+                        () = self.reporter.view_changed() => {}
                     }
                     continue;
                 }
             }
-            begun = Instant::now();
+            started = Instant::now();
             let misses = self.store.misses();
-            if self.round(server_id, epoch, told == Some((server_id, epoch))).await {
-                told = Some((server_id, epoch));
-                self.vouching.vouch(misses).await;
+            if self.round(server_id, epoch, reported == Some((server_id, epoch))).await {
+                reported = Some((server_id, epoch));
+                self.crash_verification.verify(misses).await;
             }
         }
     }
@@ -76,38 +76,39 @@ impl Inventory {
     /// Runs one full round. Returns false if the epoch changed meanwhile.
     async fn round(&mut self, server_id: ServerId, epoch: Epoch, is_regular: bool) -> bool {
         observe(|| InventoryRound::Began);
-        let begun = Instant::now();
-        let (mut after, mut first, mut found) = (None, Some(0), Found::default());
+        let started = Instant::now();
+        let (mut after, mut first, mut stats) = (None, Some(0), InventoryRoundStats::default());
         while let Some(from) = first {
             if !self.reporter.is_admitted_as(server_id, epoch) {
                 return false;
             }
             let summing = Instant::now();
-            let Some(stretch) = ask(&self.store, WHAT, DISK_PAUSE, move |store| store.sum(from)).await else {
+            let Some(range) = query_store(&self.store, TASK_NAME, DISK_RETRY_DELAY, move |store| store.sum(from)).await
+            else {
                 continue;
             };
-            let agrees = match stretch.sum {
+            let agrees = match range.sum {
                 Some(CopySum { copies, sum }) => {
-                    let told = InventorySum { server_id, epoch, after, through: stretch.through, copies, sum };
-                    let Some(agrees) = self.reporter.compare(&told).await else { continue };
-                    found.copies += copies;
+                    let request = InventorySum { server_id, epoch, after, through: range.through, copies, sum };
+                    let Some(agrees) = self.reporter.compare(&request).await else { continue };
+                    stats.copies += copies;
                     agrees
                 }
                 None => false,
             };
             if is_regular {
-                tokio::time::sleep(summing.elapsed().min(MAX_REST)).await;
+                tokio::time::sleep(summing.elapsed().min(MAX_RANGE_PAUSE)).await;
             }
-            if !agrees && !self.list((server_id, epoch), (after, stretch.through), &mut found).await {
+            if !agrees && !self.list((server_id, epoch), (after, range.through), &mut stats).await {
                 return false;
             }
-            (after, first) = (stretch.through, stretch.next);
+            (after, first) = (range.through, range.next);
         }
         observe(|| InventoryRound::Finished);
         self.metrics.inventories.inc();
-        let ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let Found { copies, listed, orphans, owed } = found;
-        tracing::info!(%epoch, copies, listed, orphans, owed, ms, "inventory reported to the directory");
+        let ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let InventoryRoundStats { copies, listed, orphans, pending_repairs } = stats;
+        tracing::info!(%epoch, copies, listed, orphans, owed = pending_repairs, ms, "inventory reported to the directory");
         true
     }
 
@@ -116,15 +117,15 @@ impl Inventory {
         &mut self,
         (server_id, epoch): (ServerId, Epoch),
         (mut after, end): (Option<BlobId>, Option<BlobId>),
-        found: &mut Found,
+        stats: &mut InventoryRoundStats,
     ) -> bool {
-        RarePath::InventoryListed.reached();
+        FileServerRarePath::InventoryListed.reached();
         let page = tuned_count("inventory page", MAX_INVENTORY_ITEMS, 1..=32);
         while self.reporter.is_admitted_as(server_id, epoch) {
             // Read the clock before the items, so that none seems older than it is.
             let now_wall_ms = self.clock.agreed_ms();
             let Some((mut listed, mut more)) =
-                ask(&self.store, WHAT, DISK_PAUSE, move |store| store.list(after, page)).await
+                query_store(&self.store, TASK_NAME, DISK_RETRY_DELAY, move |store| store.list(after, page)).await
             else {
                 continue;
             };
@@ -136,12 +137,12 @@ impl Inventory {
             let items: Vec<_> = listed.into_iter().map(item).collect();
             let count = items.len() as u64;
             let report = InventoryReport { server_id, epoch, after, through, now_wall_ms, items };
-            let Some(answer) = self.reporter.send(&report).await else { continue };
-            found.listed += count;
+            let Some(response) = self.reporter.send(&report).await else { continue };
+            stats.listed += count;
             self.metrics.inventory_listed.inc_by(count);
-            found.orphans += u64::from(answer.orphans);
-            found.owed += u64::from(answer.owed);
-            after = answer.next.or(through);
+            stats.orphans += u64::from(response.orphans);
+            stats.pending_repairs += u64::from(response.owed);
+            after = response.next.or(through);
             if after == end {
                 return true;
             }
@@ -151,16 +152,16 @@ impl Inventory {
 }
 
 #[derive(Default)]
-struct Found {
+struct InventoryRoundStats {
     copies: u64,
     /// Copies listed individually because their range did not match.
     listed: u64,
     orphans: u64,
-    owed: u64,
+    pending_repairs: u64,
 }
 
 /// Converts a listed blob into an inventory item.
-pub(super) fn item(Listed { blob_id, size, record }: Listed) -> InventoryItem {
+pub(super) fn item(ListedBlob { blob_id, size, record }: ListedBlob) -> InventoryItem {
     let copy = record.map(|record| InventoryCopy {
         copy_id: record.copy_id,
         size: record.size,

@@ -1,7 +1,8 @@
 //! A file server: a blob store behind HTTP, and its membership in a cluster.
 //!
-//! It knows nothing about users, files or names: a blob is an id and bytes. Every caller presents a cluster certificate, and
-//! callers other than directory nodes also need a capability that a node has signed. Start with [`start`], then `store`.
+//! It knows nothing about users, files or names: a blob is an id and bytes. Every caller presents a cluster
+//! certificate, and callers other than directory nodes also need a capability that a node has signed. Start with
+//! [`start`], then `store`.
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests use the real machine"))]
 
@@ -13,25 +14,25 @@ mod crash_verification;
 mod damage;
 mod disk_watch;
 mod disks;
+mod enrollment;
 mod generation;
 mod hooks;
 mod http;
 mod identity;
 mod intake;
 mod inventory;
-mod joining;
 mod load;
 mod log_position;
 mod membership;
 mod metrics;
-mod pace;
 mod report;
 mod scrub;
 mod settings;
 #[doc(hidden)]
 pub mod simulation;
-mod stock;
+mod startup_scan;
 mod store;
+mod throttle;
 mod transfer;
 mod view;
 
@@ -48,36 +49,36 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use self::calls::Calls;
+use self::calls::DirectoryCalls;
 use self::crash_verification::CrashVerification;
 use self::damage::report_damage;
-pub use self::disks::{Custodian, DiskList, Disks, check_folders, start_disks};
+pub use self::disks::{DiskList, DiskOpenHooks, MultiDiskServer, check_folders, start_disks};
+use self::enrollment::{FileServerEnrollment, SiblingDisks};
 use self::generation::GenerationGuard;
-use self::identity::Identity;
+use self::identity::FileServerIdentity;
 pub use self::identity::{stamp_of, uuid_of};
-use self::inventory::Inventory;
-use self::joining::{Joining, Siblings};
-use self::membership::Membership;
-use self::metrics::Metrics;
-use self::report::Reporter;
+use self::inventory::InventoryTask;
+use self::membership::FileServerMembership;
+use self::metrics::FileServerMetrics;
+use self::report::InventoryReportSender;
+pub use self::scrub::ScrubOptions;
 use self::scrub::Scrubber;
-pub use self::scrub::Scrubbing;
-use self::settings::Settings;
+use self::settings::FileServerSettings;
 pub use self::store::release_segment;
-use self::store::{Fence, Room, Store};
-use self::view::View;
+use self::store::{BlobStore, BlobStoreOptions, SyncFence};
+use self::view::MembershipView;
 use ringmaster_client::blobs::http::HttpBlobs;
-use ringmaster_listener::monitoring::{Monitoring, Page};
-use ringmaster_listener::{Counts, Gate, Limits, Socket};
+use ringmaster_listener::monitoring::{MetricsRenderer, MonitoringListener};
+use ringmaster_listener::{ConnectionLimiter, ListenSocket, ListenerLimits, ListenerMetrics};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::task;
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::join::SignedJoinToken;
 use ringmaster_types::{Epoch, ServerId, ServerUuid};
 
 /// How long requests in flight may take to finish at shutdown.
-const GRACE: Duration = Duration::from_secs(10);
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-pub struct Options {
+pub struct FileServerOptions {
     /// The bound listening socket.
     pub listener: TcpListener,
     pub data_dir: PathBuf,
@@ -89,28 +90,28 @@ pub struct Options {
     /// The URLs of directory nodes. The server discovers further nodes through them.
     pub directory: Vec<String>,
     /// Required if the cluster does not know the server's key yet.
-    pub join_token: Option<SignedToken>,
+    pub join_token: Option<SignedJoinToken>,
     pub clock: SharedClock,
     /// Maximum bytes to store; `None` selects the size of the file system.
     pub capacity: Option<u64>,
     /// Blobs up to this size are packed into shared files; 0 disables packing. At most 1 MiB.
     pub pack_below: u64,
-    pub scrub: Scrubbing,
+    pub scrub: ScrubOptions,
     /// Connection limits and timeouts.
-    pub limits: Limits,
-    pub monitoring: Monitoring,
+    pub limits: ListenerLimits,
+    pub monitoring: MonitoringListener,
 }
 
 /// A running file server. Dropping it stops it, without waiting for the end.
 #[derive(Debug)]
 pub struct FileServer {
-    view: watch::Receiver<View>,
+    view: watch::Receiver<MembershipView>,
     stop: CancellationToken,
     outcome: watch::Receiver<Option<Result<(), Arc<anyhow::Error>>>>,
     monitored_at: SocketAddr,
-    store: Weak<Store>,
+    store: Weak<BlobStore>,
     uuid: ServerUuid,
-    context: Weak<http::Context>,
+    context: Weak<http::BlobApiContext>,
 }
 
 /// Starts a file server. It serves its existing copies at once, and registers in the background.
@@ -118,14 +119,14 @@ pub struct FileServer {
 /// # Errors
 /// If the data directory is in use, has another owner, or cannot be read or written, or if the options name no
 /// directory node.
-pub async fn start(options: Options) -> anyhow::Result<FileServer> {
+pub async fn start(options: FileServerOptions) -> anyhow::Result<FileServer> {
     let (settings, socket, monitoring) = options.split()?;
-    launch(settings, socket, Some(monitoring), Process::default()).await
+    launch(settings, socket, Some(monitoring), DiskProcessState::default()).await
 }
 
-impl Options {
-    fn split(self) -> std::io::Result<(Settings, Socket, Monitoring)> {
-        let Options {
+impl FileServerOptions {
+    fn split(self) -> std::io::Result<(FileServerSettings, ListenSocket, MonitoringListener)> {
+        let FileServerOptions {
             listener,
             data_dir,
             advertise,
@@ -140,7 +141,7 @@ impl Options {
             limits,
             monitoring,
         } = self;
-        let settings = Settings {
+        let settings = FileServerSettings {
             port: listener.local_addr()?.port(),
             data_dir,
             advertise,
@@ -160,23 +161,23 @@ impl Options {
 
 /// State that outlives one run of a file server in a process with several disks.
 #[derive(Default)]
-struct Process {
-    fence: Fence,
-    siblings: Arc<Siblings>,
+struct DiskProcessState {
+    fence: SyncFence,
+    siblings: Arc<SiblingDisks>,
     /// Whether any unclean stop counts as a crash. A disk whose sync has failed often refuses the fence's marker too.
     verifies_unclean_stop: bool,
 }
 
 #[inline(never)]
 fn launch(
-    settings: Settings,
-    socket: Socket,
-    monitoring: Option<Monitoring>,
-    process: Process,
+    settings: FileServerSettings,
+    socket: ListenSocket,
+    monitoring: Option<MonitoringListener>,
+    process: DiskProcessState,
 ) -> BoxFuture<'static, anyhow::Result<FileServer>> {
     Box::pin(async move {
-        let Process { fence, siblings, verifies_unclean_stop } = process;
-        let Settings {
+        let DiskProcessState { fence, siblings, verifies_unclean_stop } = process;
+        let FileServerSettings {
             port,
             data_dir,
             advertise,
@@ -195,91 +196,101 @@ fn launch(
         }
         let fence = fence.renewed(&data_dir);
         let advertise = advertise.trim_end_matches('/').to_owned();
-        let metrics = Arc::new(Metrics::default());
+        let metrics = Arc::new(FileServerMetrics::default());
         let positions = Arc::new(log_position::PositionFile::new(&data_dir, metrics.damaged_positions.clone()));
         let opening = {
             let (clock, data_dir, fence) = (clock.clone(), data_dir.clone(), fence.clone());
             let metrics = Arc::clone(&metrics);
-            move || -> anyhow::Result<(Identity, Joining, Arc<Store>, Scrubber)> {
-                let mut identity = Identity::open(&data_dir, &clock)?;
-                Store::room_to_start(&data_dir)?;
-                fence.hand_over(|| identity.distrust())?;
+            move || -> anyhow::Result<(FileServerIdentity, FileServerEnrollment, Arc<BlobStore>, Scrubber)> {
+                let mut identity = FileServerIdentity::open(&data_dir, &clock)?;
+                BlobStore::ensure_startup_space(&data_dir)?;
+                fence.take_previous_failure(|| identity.mark_crashed())?;
                 if verifies_unclean_stop && identity.was_interrupted() {
-                    identity.distrust()?;
+                    identity.mark_crashed()?;
                 }
-                let joining =
-                    Joining::open(&data_dir, identity.uuid(), identity.bound().is_some(), join_token, &clock)?;
-                identity.migrate(|dir| Ok(Store::migrate_layout(dir)?))?;
-                let store = Store::open_behind(fence, &data_dir, Room { capacity, pack_below }, clock.clone())
-                    .with_context(|| format!("cannot open the blob store in {}", data_dir.display()))?;
+                let enrollment = FileServerEnrollment::open(
+                    &data_dir,
+                    identity.uuid(),
+                    identity.bound().is_some(),
+                    join_token,
+                    &clock,
+                )?;
+                identity.migrate(|dir| Ok(BlobStore::migrate_layout(dir)?))?;
+                let store = BlobStore::open_with_fence(
+                    fence,
+                    &data_dir,
+                    BlobStoreOptions { capacity, pack_below },
+                    clock.clone(),
+                )
+                .with_context(|| format!("cannot open the blob store in {}", data_dir.display()))?;
                 let scrubber = Scrubber::open(&data_dir, Arc::clone(&store), metrics, clock, scrub);
-                Ok((identity, joining, store, scrubber))
+                Ok((identity, enrollment, store, scrubber))
             }
         };
-        let (identity, joining, store, scrubber) = task::spawn_blocking(opening).await??;
+        let (identity, enrollment, store, scrubber) = task::spawn_blocking(opening).await??;
         let uuid = identity.uuid();
-        let joining = Arc::new(joining);
+        let enrollment = Arc::new(enrollment);
         let identity = Arc::new(Mutex::new(identity));
         let generation = GenerationGuard::new(&identity, Arc::clone(&store));
-        let calls = Calls::new(joining.credentials.clone()).on_machine(machine).on_disk(&data_dir);
+        let calls = DirectoryCalls::new(enrollment.credentials.clone()).on_machine(machine).on_disk(&data_dir);
         let calls = calls.guarded_by(Arc::clone(&generation));
-        let identity = (identity, joining.readmission(uuid));
+        let identity = (identity, enrollment.readmission(uuid));
         let known = (calls.clone(), clock.clone());
         let member = (advertise.clone(), zone);
         let (membership, view) =
-            Membership::new(identity, Arc::clone(&store), Arc::clone(&metrics), known, member, &directory)?;
+            FileServerMembership::new(identity, Arc::clone(&store), Arc::clone(&metrics), known, member, &directory)?;
         let cluster_id = {
             let view = view.clone();
             move || view.borrow().bound.map(|(cluster_id, _)| cluster_id)
         };
-        let inventory = Inventory::new(
+        let inventory = InventoryTask::new(
             Arc::clone(&store),
             Arc::clone(&metrics),
             clock.clone(),
-            Reporter::new("the inventory", calls.clone(), view.clone()),
+            InventoryReportSender::new("the inventory", calls.clone(), view.clone()),
             CrashVerification::new(Arc::clone(&store), membership.identity()),
         );
         let damage = report_damage(
             Arc::clone(&store),
             Arc::clone(&metrics),
             clock.clone(),
-            Reporter::new("a damage report", calls.clone(), view.clone()),
+            InventoryReportSender::new("a damage report", calls.clone(), view.clone()),
         );
         let watching = disk_watch::run(Arc::clone(&store));
-        let clearing = compaction::run(Arc::clone(&store));
+        let compacting = compaction::run(Arc::clone(&store));
         let reporting = async move {
-            tokio::join!(inventory.run(), damage, watching, clearing);
+            tokio::join!(inventory.run(), damage, watching, compacting);
         };
-        let connections = Counts::default();
-        let context = Arc::new(http::Context {
+        let connections = ListenerMetrics::default();
+        let context = Arc::new(http::BlobApiContext {
             store: Arc::clone(&store),
             view: view.clone(),
-            peers: HttpBlobs::new(joining.credentials.clone(), None, cluster_id, clock.clone()),
+            peers: HttpBlobs::new(enrollment.credentials.clone(), None, cluster_id, clock.clone()),
             prober: membership.prober(),
-            joining: joining.clone(),
+            enrollment: enrollment.clone(),
             generation,
             clock,
-            scrub: scrubber.demand(),
+            scrub: scrubber.trigger(),
             positions,
             checks: Semaphore::new(http::MAX_CHECKS),
             advertise,
-            pause: limits.pause,
+            stall_timeout: limits.pause,
             registry: metrics.registry(&store, &connections),
             metrics,
         });
-        let gate = Gate::new("blobs", limits, connections.clone());
+        let gate = ConnectionLimiter::new("blobs", limits, connections.clone());
         let stop = CancellationToken::new();
         let monitored_at = match monitoring {
             Some(monitoring) => monitor(monitoring, &context, connections, stop.clone())?,
             None => SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
         };
         let (report, outcome) = watch::channel(None);
-        siblings.add(&joining);
-        let certified = Arc::clone(&joining).run(uuid, calls, view.clone(), siblings);
-        let background = Background {
-            joining,
+        siblings.add(&enrollment);
+        let certificate_renewal = Arc::clone(&enrollment).run(uuid, calls, view.clone(), siblings);
+        let background = FileServerTasks {
+            enrollment,
             fence,
-            certified: Box::pin(certified),
+            certificate_renewal: Box::pin(certificate_renewal),
             membership,
             scrubber,
             reporting: Box::pin(reporting),
@@ -306,14 +317,14 @@ fn launch(
 
 /// Serves the metrics and the readiness until `stop`, and returns their address.
 fn monitor(
-    monitoring: Monitoring,
-    context: &Arc<http::Context>,
-    connections: Counts,
+    monitoring: MonitoringListener,
+    context: &Arc<http::BlobApiContext>,
+    connections: ListenerMetrics,
     stop: CancellationToken,
 ) -> std::io::Result<SocketAddr> {
     let address = monitoring.address()?;
     let (context, view) = (Arc::clone(context), context.view.clone());
-    let page: Page = Box::new(move || {
+    let page: MetricsRenderer = Box::new(move || {
         let context = Arc::clone(&context);
         Box::pin(async move { http::metrics_page(&context).await })
     });
@@ -323,12 +334,12 @@ fn monitor(
 }
 
 /// The background work that runs alongside request handling.
-struct Background {
-    joining: Arc<Joining>,
-    fence: Fence,
+struct FileServerTasks {
+    enrollment: Arc<FileServerEnrollment>,
+    fence: SyncFence,
     /// Completes only if the directory refuses this server.
-    certified: BoxFuture<'static, anyhow::Result<()>>,
-    membership: Membership,
+    certificate_renewal: BoxFuture<'static, anyhow::Result<()>>,
+    membership: FileServerMembership,
     scrubber: Scrubber,
     /// Runs until dropped.
     reporting: BoxFuture<'static, ()>,
@@ -337,23 +348,26 @@ struct Background {
 /// Runs the server's tasks until one fails or all are stopped. The data directory stays locked until the last request
 /// is done.
 async fn supervise(
-    (socket, gate): (Socket, Gate),
-    context: Arc<http::Context>,
-    background: Background,
-    store: Arc<Store>,
+    (socket, gate): (ListenSocket, ConnectionLimiter),
+    context: Arc<http::BlobApiContext>,
+    background: FileServerTasks,
+    store: Arc<BlobStore>,
     stop: CancellationToken,
     report: watch::Sender<Option<Result<(), Arc<anyhow::Error>>>>,
 ) {
     let _stop_when_dropped = stop.clone().drop_guard();
-    let Background { joining, fence, certified, membership, scrubber, reporting } = background;
+    let FileServerTasks { enrollment, fence, certificate_renewal, membership, scrubber, reporting } = background;
     let identity = membership.identity();
-    let counting = stock::take(Arc::clone(&store), context.view.clone(), stop.clone());
+    let counting = startup_scan::run(Arc::clone(&store), context.view.clone(), stop.clone());
     let service = TowerToHyperService::new(http::router(context));
-    let tls = joining.tls();
+    let tls = enrollment.tls();
     let closed = CancellationToken::new();
     let serving = async {
         match tls {
-            Ok(tls) => ringmaster_listener::serve_on(socket, gate, Some(tls), service, stop.clone(), GRACE).await,
+            Ok(tls) => {
+                ringmaster_listener::serve_on(socket, gate, Some(tls), service, stop.clone(), SHUTDOWN_GRACE_PERIOD)
+                    .await
+            }
             Err(error) => tracing::error!(error = format!("{error:#}"), "this file server cannot serve requests"),
         }
         stop.cancelled().await;
@@ -362,13 +376,13 @@ async fn supervise(
     let joining = async {
         let member = async {
             tokio::select! {
-                () = joining.joined() => membership.run(stop.clone(), closed.clone()).await,
+                () = enrollment.joined() => membership.run(stop.clone(), closed.clone()).await,
                 () = stop.cancelled() => Ok(()),
             }
         };
         let joined = tokio::select! {
             joined = member => joined,
-            refused = certified => refused,
+            refused = certificate_renewal => refused,
             // Do not announce a clean stop, which would postpone the repairs.
             failure = fence.closed() => Err(failure),
         };
@@ -386,7 +400,7 @@ async fn supervise(
     // Close the store explicitly: other references may remain, and it holds its own lock.
     let closing = move || {
         store.close();
-        if fence.is_closed() { Ok(()) } else { membership::held(&identity).end_in_order() }
+        if fence.is_closed() { Ok(()) } else { membership::lock_identity(&identity).record_clean_shutdown() }
     };
     let error = match task::spawn_blocking(closing).await {
         Ok(Ok(())) => None,

@@ -1,11 +1,12 @@
 //! How a file server is shared between clients and repair.
 //!
-//! Every call that moves data has a *cost*, an estimate of the disk time that it takes. The clients' cost per second is their
-//! *load*. Heartbeats report it, and the leader slows ordinary repair in proportion.
+//! Every call that moves data has a *cost*, an estimate of the disk time that it takes. The clients' cost per second is
+//! their *load*. Heartbeats report it, and the leader slows ordinary repair in proportion.
 //!
-//! The repair of last copies is never slowed, but enough clients could still crowd it out of the disk, the network and the
-//! processors. So while it runs here, the first half of each period is *reserved*: clients that have spent a small allowance
-//! wait for the second half. Periods follow the cluster's agreed time, so that source and target are free at the same moment.
+//! The repair of last copies is never slowed, but enough clients could still crowd it out of the disk, the network and
+//! the processors. So while it runs here, the first half of each period is *reserved*: clients that have spent a small
+//! allowance wait for the second half. Periods follow the cluster's agreed time, so that source and target are free at
+//! the same moment.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,22 +26,23 @@ const MAX_CALL_COST: Duration = Duration::from_millis(250);
 /// Data costs extra, at the speed of a hard disk: 100 MB/s.
 const NANOS_PER_BYTE: u64 = 10;
 /// The time constant of the moving average of the load.
-const MEMORY: Duration = Duration::from_secs(3);
+const AVERAGING_WINDOW: Duration = Duration::from_secs(3);
 
 const PERIOD_MS: u64 = 400;
-/// The longest wait of a client. It is below the 250 ms after which a directory node sends a second batch past a slow one.
+/// The longest wait of a client. It is below the 250 ms after which a directory node sends a second batch past a slow
+/// one.
 const RESERVED_MS: u64 = 200;
 /// The cost that clients may cause in the reserved time, so that light use never waits.
 const ALLOWANCE: Duration = Duration::from_millis(20);
-/// Repair extends the reservation by this multiple of its own cost. It thus lasts without a break only if repair uses at least 5 %
-/// of this server, and a single repaired copy hardly delays anybody.
+/// Repair extends the reservation by this multiple of its own cost. It thus lasts without a break only if repair uses
+/// at least 5 % of this server, and a single repaired copy hardly delays anybody.
 const RESERVATION_PER_COST: u32 = 20;
 /// The reservation ends at most this long after the repair.
 const MAX_RESERVATION: Duration = Duration::from_secs(1);
 
 /// On whose behalf a call moves data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Traffic {
+pub(super) enum TrafficClass {
     Client,
     LastCopyRepair,
     /// Other background work, which the leader paces.
@@ -49,15 +51,15 @@ pub(super) enum Traffic {
 
 /// The load of one file server.
 #[derive(Debug, Default)]
-pub(super) struct Load {
+pub(super) struct FileServerLoad {
     pub(super) user_calls: Counter,
     pub(super) user_bytes: Counter,
     pub(super) user_waits: Counter,
-    account: Mutex<Account>,
+    account: Mutex<LoadAccount>,
 }
 
-impl Load {
-    fn account(&self) -> MutexGuard<'_, Account> {
+impl FileServerLoad {
+    fn account(&self) -> MutexGuard<'_, LoadAccount> {
         self.account.lock()
     }
 
@@ -67,11 +69,11 @@ impl Load {
     }
 
     /// Starts a call. A client's call waits for at most [`RESERVED_MS`].
-    pub(super) async fn admit(self: &Arc<Self>, traffic: Traffic, clock: &SharedClock) -> MeteredCall {
-        self.user_calls.inc_by(u64::from(traffic == Traffic::Client));
-        let mut call = MeteredCall { load: Arc::clone(self), clock: clock.clone(), traffic, began: Instant::now() };
+    pub(super) async fn admit(self: &Arc<Self>, traffic: TrafficClass, clock: &SharedClock) -> MeteredCall {
+        self.user_calls.inc_by(u64::from(traffic == TrafficClass::Client));
+        let mut call = MeteredCall { load: Arc::clone(self), clock: clock.clone(), traffic, started: Instant::now() };
         call.wait_for_turn().await;
-        call.began = Instant::now();
+        call.started = Instant::now();
         call.charge(MIN_CALL_COST);
         call
     }
@@ -79,15 +81,15 @@ impl Load {
 
 /// A call in flight. Its duration is charged when it is dropped.
 pub(super) struct MeteredCall {
-    load: Arc<Load>,
+    load: Arc<FileServerLoad>,
     clock: SharedClock,
-    traffic: Traffic,
-    began: Instant,
+    traffic: TrafficClass,
+    started: Instant,
 }
 
 impl MeteredCall {
     pub(super) fn count(&self, bytes: usize) {
-        if self.traffic == Traffic::Client {
+        if self.traffic == TrafficClass::Client {
             self.load.user_bytes.inc_by(bytes as u64);
         }
         self.charge(Duration::from_nanos(bytes as u64 * NANOS_PER_BYTE));
@@ -107,7 +109,7 @@ impl MeteredCall {
     }
 
     async fn wait_for_turn(&self) {
-        if self.traffic == Traffic::Client {
+        if self.traffic == TrafficClass::Client {
             let delay = self.load.account().delay(Instant::now(), self.clock.agreed_ms());
             if !delay.is_zero() {
                 self.load.user_waits.inc();
@@ -118,21 +120,21 @@ impl MeteredCall {
 
     fn charge(&self, cost: Duration) {
         match self.traffic {
-            Traffic::Client => self.load.account().charge_client(cost),
-            Traffic::LastCopyRepair => self.load.account().charge_repair(cost, Instant::now()),
-            Traffic::Background => {}
+            TrafficClass::Client => self.load.account().charge_client(cost),
+            TrafficClass::LastCopyRepair => self.load.account().charge_repair(cost, Instant::now()),
+            TrafficClass::Background => {}
         }
     }
 }
 
 impl Drop for MeteredCall {
     fn drop(&mut self) {
-        self.charge(self.began.elapsed().min(MAX_CALL_COST).saturating_sub(MIN_CALL_COST));
+        self.charge(self.started.elapsed().min(MAX_CALL_COST).saturating_sub(MIN_CALL_COST));
     }
 }
 
 #[derive(Debug, Default)]
-struct Account {
+struct LoadAccount {
     /// The moving average of the load, from 0 to 1, as of `sampled`.
     average: f64,
     sampled: Option<Instant>,
@@ -144,7 +146,7 @@ struct Account {
     reserved_until: Option<Instant>,
 }
 
-impl Account {
+impl LoadAccount {
     fn charge_client(&mut self, cost: Duration) {
         self.unsampled += cost;
         self.spent += cost;
@@ -170,9 +172,9 @@ impl Account {
     }
 
     fn percent(&mut self, now: Instant) -> u8 {
-        let elapsed = self.sampled.replace(now).map_or(MEMORY, |sampled| now - sampled);
-        let cost = MEMORY.saturating_sub(elapsed).mul_f64(self.average) + std::mem::take(&mut self.unsampled);
-        self.average = cost.div_duration_f64(MEMORY.max(elapsed)).min(1.0);
+        let elapsed = self.sampled.replace(now).map_or(AVERAGING_WINDOW, |sampled| now - sampled);
+        let cost = AVERAGING_WINDOW.saturating_sub(elapsed).mul_f64(self.average) + std::mem::take(&mut self.unsampled);
+        self.average = cost.div_duration_f64(AVERAGING_WINDOW.max(elapsed)).min(1.0);
         (self.average * 100.0).round() as u8
     }
 }
@@ -185,7 +187,7 @@ mod tests {
 
     #[test]
     fn the_load_follows_the_cost_per_second() {
-        let (mut account, mut now) = (Account::default(), Instant::now());
+        let (mut account, mut now) = (LoadAccount::default(), Instant::now());
         for (cost_ms, expected) in [(10, 1), (300, 30), (50_000, 100), (0, 0)] {
             for _ in 0..20 {
                 now += 1000 * MS;
@@ -198,7 +200,7 @@ mod tests {
 
     /// The milliseconds out of 4,000 in which clients wait, given the cost that each side causes per millisecond.
     fn waiting_ms(clients: Duration, repair: impl Fn(u32) -> Duration) -> usize {
-        let (mut account, start) = (Account::default(), Instant::now());
+        let (mut account, start) = (LoadAccount::default(), Instant::now());
         let waits = |ms: &u32| {
             let now = start + *ms * MS;
             account.charge_repair(repair(*ms), now);

@@ -1,7 +1,7 @@
 //! The highest position of the directory's log that this file server has been sent.
 //!
-//! It outlives the directory's own disks, so a directory that was restored from a snapshot finds out that it is old, and
-//! its deletions are refused.
+//! It outlives the directory's own disks, so a directory that was restored from a snapshot finds out that it is old,
+//! and its deletions are refused.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use serde::{Deserialize, Serialize};
 
-use crate::hooks::{Bug, LossReported};
+use crate::hooks::{FileServerBug, LossReported};
 use ringmaster_platform::fs;
 use ringmaster_protocol::safe_mode::LogPosition;
 use ringmaster_types::simulation::observe;
@@ -22,12 +22,12 @@ const MAX_DAMAGED: u32 = 100;
 
 /// The part that every format has.
 #[derive(Deserialize)]
-struct Version {
+struct PositionFileHeader {
     format: u32,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct PositionFileContents {
     format: u32,
     position: LogPosition,
 }
@@ -56,8 +56,8 @@ impl PositionFile {
     /// Stores `position` if it is the highest so far, and returns the highest. Blocks.
     ///
     /// # Errors
-    /// When the file cannot be read or is of a newer format, so that the directory deletes nothing here. A failed write is
-    /// only logged, because deletions must work on a full disk.
+    /// When the file cannot be read or is of a newer format, so that the directory deletes nothing here. A failed write
+    /// is only logged, because deletions must work on a full disk.
     pub(super) fn advance(&self, position: LogPosition) -> io::Result<LogPosition> {
         let mut highest = self.highest.lock();
         let known = highest.map_or_else(|| self.read(), Ok)?;
@@ -67,7 +67,7 @@ impl PositionFile {
             tracing::debug!(%error, path = %self.path.display(), "the log position is kept in memory only");
         }
         let highest = *highest.insert(known.max(position));
-        Ok(if Bug::NoLogPositionGuard.is_injected() { position } else { highest })
+        Ok(if FileServerBug::NoLogPositionGuard.is_injected() { position } else { highest })
     }
 
     fn read(&self) -> io::Result<LogPosition> {
@@ -78,13 +78,13 @@ impl PositionFile {
                 return Err(io::Error::new(error.kind(), format!("cannot read {}: {error}", self.path.display())));
             }
         };
-        if let Ok(Version { format }) = serde_json::from_slice(&bytes)
+        if let Ok(PositionFileHeader { format }) = serde_json::from_slice(&bytes)
             && format > FORMAT
         {
             let path = self.path.display();
             return Err(io::Error::other(format!("{path} has format {format}: start the release that wrote it")));
         }
-        match serde_json::from_slice::<Stored>(&bytes) {
+        match serde_json::from_slice::<PositionFileContents>(&bytes) {
             Ok(stored) => Ok(stored.position),
             Err(error) => self.move_aside(&error).map(|()| LogPosition::default()),
         }
@@ -110,7 +110,7 @@ impl PositionFile {
     fn write(&self, position: LogPosition) -> io::Result<()> {
         let temporary = self.path.with_extension("json.tmp");
         let mut file = fs::private().create(true).truncate(true).open(&temporary)?;
-        file.write_all(&serde_json::to_vec(&Stored { format: FORMAT, position })?)?;
+        file.write_all(&serde_json::to_vec(&PositionFileContents { format: FORMAT, position })?)?;
         file.sync_all()?;
         // A power cut may undo the rename. That leaves an earlier position, which is still true.
         fs::rename(&temporary, &self.path)

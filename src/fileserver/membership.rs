@@ -5,7 +5,7 @@
 //! concurrently, so that a slow node cannot make this server look dead to the others.
 
 mod heartbeats;
-mod leaving;
+mod shutdown;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,25 +19,25 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use super::calls::{CallError, Calls};
-pub(super) use super::identity::held;
-use super::identity::{AdmitError, Coming, Doubt, Identity};
-use super::metrics::Metrics;
-use super::store::{Store, Usage};
+use super::calls::{DirectoryCallError, DirectoryCalls};
+pub(super) use super::identity::lock_identity;
+use super::identity::{AdmitError, FileServerIdentity, PendingRegistration, UnverifiedWrites};
+use super::metrics::FileServerMetrics;
+use super::store::{BlobStore, BlobStoreUsage};
 use super::transfer::blocking;
-use super::view::View;
+use super::view::MembershipView;
 use crate::hooks::tuned_delay;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::api::ServerState;
+use ringmaster_protocol::api::ServerStateName;
 use ringmaster_protocol::join::{AUTOMATIC_TOKEN_BITS, JoinRequest};
-use ringmaster_protocol::registration::{HeartbeatAnswer, RegisterAnswer, RegisterRequest};
+use ringmaster_protocol::registration::{HeartbeatResponse, RegisterRequest, RegisterResponse};
 use ringmaster_types::{ClusterId, Epoch, Generation, ServerId};
 
 /// A sanity limit: a directory has 3 to 7 nodes.
 const MAX_NODES: usize = 32;
 /// If a node has not responded to a registration by then, the next node is tried in parallel. A normal response takes
 /// one round trip to this server and one commit.
-const HEDGE: Duration = Duration::from_secs(1);
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// Minimum time between an admission and the next registration, because a lagging node may not know a newly admitted
@@ -51,79 +51,79 @@ fn max_gap() -> Duration {
     tuned_delay("longest registration gap", 60_000, 2_000..=8_000)
 }
 
-enum Event {
-    Measured(Option<Measured>),
+enum MembershipEvent {
+    Measured(Option<DiskMeasurement>),
     /// `last` is set if the heartbeat announced this server's shutdown.
-    Beat {
+    Heartbeat {
         url: String,
         last: bool,
-        answer: Result<HeartbeatAnswer, CallError>,
+        response: Result<HeartbeatResponse, DirectoryCallError>,
     },
-    Prepared(anyhow::Result<Coming>),
+    Prepared(anyhow::Result<PendingRegistration>),
     Registered {
-        attempt: Attempt,
-        answer: Result<RegisterAnswer, CallError>,
+        attempt: RegistrationAttempt,
+        response: Result<RegisterResponse, DirectoryCallError>,
     },
-    Kept {
-        attempt: Attempt,
-        answer: Box<RegisterAnswer>,
-        kept: Result<(), AdmitError>,
+    Persisted {
+        attempt: RegistrationAttempt,
+        response: Box<RegisterResponse>,
+        persisted: Result<(), AdmitError>,
     },
 }
 
-struct Measured {
-    usage: Usage,
+struct DiskMeasurement {
+    usage: BlobStoreUsage,
     /// How often a damaged copy was detected.
     damaged: u64,
     /// Crash verification is pending.
-    doubts: bool,
+    needs_verification: bool,
 }
 
 /// One registration request to one node.
-struct Attempt {
+struct RegistrationAttempt {
     url: String,
     started: Instant,
-    coming: Coming,
+    registration: PendingRegistration,
     generation: Generation,
     /// The server accepts a new id.
     rejoins: bool,
 }
 
 /// A directory node.
-struct Node {
+struct HeartbeatTarget {
     url: String,
     /// Whether the last heartbeat succeeded; `None` before the first.
     reachable: Option<bool>,
     waiting: bool,
     /// A heartbeat announcing the shutdown was delivered to the node, or failed.
-    knows: bool,
+    notified_of_stop: bool,
 }
 
-pub(super) struct Membership {
-    identity: Arc<Mutex<Identity>>,
-    store: Arc<Store>,
-    metrics: Arc<Metrics>,
-    calls: Calls,
+pub(super) struct FileServerMembership {
+    identity: Arc<Mutex<FileServerIdentity>>,
+    store: Arc<BlobStore>,
+    metrics: Arc<FileServerMetrics>,
+    calls: DirectoryCalls,
     clock: SharedClock,
-    about: RegisterRequest,
+    register_request: RegisterRequest,
     /// The generation that admitted this server last.
     admitted_in: Generation,
     /// Asks the cluster to accept this server's key again, if an admin has made a token for that.
     readmission: Option<JoinRequest>,
     configured: Vec<String>,
-    view: watch::Sender<View>,
-    nodes: Vec<Node>,
+    view: watch::Sender<MembershipView>,
+    nodes: Vec<HeartbeatTarget>,
     /// The peer URL of the node that has probed this server last.
     prober: watch::Sender<String>,
     /// The values for all registration requests until the next admission. Created when the first is due.
-    coming: Option<Coming>,
+    registration: Option<PendingRegistration>,
     preparing: bool,
     /// Registrations in flight, at most one per node.
     registering: usize,
     /// When the next registration is due, if any.
     register_at: Option<Instant>,
     /// A wrapping counter that selects the node for the next registration.
-    turn: usize,
+    next_node: usize,
     /// Failed registrations since the last admission.
     failures: usize,
     last_failure: Option<String>,
@@ -134,28 +134,28 @@ pub(super) struct Membership {
     measurable: bool,
     heartbeat: Duration,
     /// Heartbeats announce a shutdown.
-    stops: bool,
+    is_stopping: bool,
     /// The revision of the last server list received.
     servers_revision: u64,
-    pending: FuturesUnordered<BoxFuture<'static, Event>>,
+    pending: FuturesUnordered<BoxFuture<'static, MembershipEvent>>,
 }
 
-impl Membership {
+impl FileServerMembership {
     pub(super) fn new(
-        (identity, readmission): (Arc<Mutex<Identity>>, Option<JoinRequest>),
-        store: Arc<Store>,
-        metrics: Arc<Metrics>,
-        (calls, clock): (Calls, SharedClock),
+        (identity, readmission): (Arc<Mutex<FileServerIdentity>>, Option<JoinRequest>),
+        store: Arc<BlobStore>,
+        metrics: Arc<FileServerMetrics>,
+        (calls, clock): (DirectoryCalls, SharedClock),
         (url, zone): (String, String),
         directory: &[String],
-    ) -> anyhow::Result<(Self, watch::Receiver<View>)> {
+    ) -> anyhow::Result<(Self, watch::Receiver<MembershipView>)> {
         let capacity = store.usage()?.capacity;
         let (uuid, bound, admitted_in) = {
-            let identity = held(&identity);
+            let identity = lock_identity(&identity);
             (identity.uuid(), identity.bound(), identity.admitted_in())
         };
-        let (view, seen) = watch::channel(View::new(bound));
-        let about = RegisterRequest {
+        let (view, receiver) = watch::channel(MembershipView::new(bound));
+        let register_request = RegisterRequest {
             uuid,
             url,
             zone,
@@ -175,16 +175,16 @@ impl Membership {
             metrics,
             calls,
             clock,
-            about,
+            register_request,
             configured,
             view,
             nodes: Vec::new(),
             prober: watch::Sender::default(),
-            coming: None,
+            registration: None,
             preparing: false,
             registering: 0,
             register_at: Some(Instant::now()),
-            turn: 0,
+            next_node: 0,
             failures: 0,
             last_failure: None,
             admitted_at: None,
@@ -192,16 +192,16 @@ impl Membership {
             measuring: None,
             measurable: true,
             heartbeat: Duration::from_secs(1),
-            stops: false,
+            is_stopping: false,
             servers_revision: 0,
             pending: FuturesUnordered::new(),
         };
         this.learn_nodes(&[]);
-        Ok((this, seen))
+        Ok((this, receiver))
     }
 
     /// Each clone of the result keeps the data directory locked.
-    pub(super) fn identity(&self) -> Arc<Mutex<Identity>> {
+    pub(super) fn identity(&self) -> Arc<Mutex<FileServerIdentity>> {
         Arc::clone(&self.identity)
     }
 
@@ -227,8 +227,8 @@ impl Membership {
                 _ = ticks.tick() => self.measure(),
                 // Uploads that this server has just failed wait until the directory knows why.
                 Ok(()) = refusal.changed() => self.measure(),
-                Ok(()) = prober.changed() => self.probed(),
-                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.come(),
+                Ok(()) = prober.changed() => self.on_probed(),
+                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.start_registration(),
                 Some(event) = self.pending.next(), if !self.pending.is_empty() => self.apply(event)?,
             }
             if period != self.heartbeat {
@@ -241,62 +241,65 @@ impl Membership {
         Ok(())
     }
 
-    fn apply(&mut self, event: Event) -> anyhow::Result<()> {
+    fn apply(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
         match event {
-            Event::Measured(measured) => self.measured(measured),
-            Event::Beat { url, answer, .. } => self.beaten(&url, answer),
-            Event::Registered { attempt, answer } => self.registered(attempt, answer)?,
-            Event::Prepared(prepared) => {
+            MembershipEvent::Measured(measured) => self.measured(measured),
+            MembershipEvent::Heartbeat { url, response, .. } => self.on_heartbeat_result(&url, response),
+            MembershipEvent::Registered { attempt, response } => self.on_register_response(attempt, response)?,
+            MembershipEvent::Prepared(prepared) => {
                 self.preparing = false;
                 match prepared {
-                    Ok(coming) => self.register(coming),
-                    Err(error) => {
-                        self.put_off("the local disk", &format!("cannot record the registration attempt: {error:#}"))
-                    }
+                    Ok(registration) => self.register(registration),
+                    Err(error) => self.schedule_retry(
+                        "the local disk",
+                        &format!("cannot record the registration attempt: {error:#}"),
+                    ),
                 }
             }
-            Event::Kept { attempt, answer, kept } => {
+            MembershipEvent::Persisted { attempt, response, persisted } => {
                 self.registering -= 1;
-                match kept {
+                match persisted {
                     Err(AdmitError::Foreign(error)) => return Err(error),
-                    _ if self.is_late(&attempt) => {}
+                    _ if self.is_superseded(&attempt) => {}
                     Err(AdmitError::Disk(error)) => {
-                        self.put_off(
+                        self.schedule_retry(
                             &attempt.url,
                             &format!("registered, but cannot record the registration: {error:#}"),
                         );
                     }
-                    Ok(()) => self.admitted(&attempt, *answer),
+                    Ok(()) => self.on_admitted(&attempt, *response),
                 }
             }
         }
         Ok(())
     }
 
-    fn told(&mut self, url: &str, answer: HeartbeatAnswer) {
-        self.told_time(answer.now_ms);
+    fn apply_heartbeat_response(&mut self, url: &str, response: HeartbeatResponse) {
+        self.update_agreed_time(response.now_ms);
         let epoch = self.own().map(|(_, _, epoch)| epoch);
-        let estranged = !answer.known || Some(answer.epoch) != epoch || answer.state == ServerState::Down;
+        let is_unregistered =
+            !response.known || Some(response.epoch) != epoch || response.state == ServerStateName::Down;
         // A node may briefly lag behind the one that admitted this server, so wait for its next response.
-        let lags =
-            (!answer.known || Some(answer.epoch) < epoch) && self.admitted_at.is_some_and(|at| at.elapsed() < self.gap);
-        if estranged && !lags && self.register_at.is_none() {
-            let (state, theirs) = (answer.state, answer.epoch);
-            tracing::info!(node = url, known = answer.known, ?state, epoch = %theirs, "registering again");
+        let lags = (!response.known || Some(response.epoch) < epoch)
+            && self.admitted_at.is_some_and(|at| at.elapsed() < self.gap);
+        if is_unregistered && !lags && self.register_at.is_none() {
+            let (state, theirs) = (response.state, response.epoch);
+            tracing::info!(node = url, known = response.known, ?state, epoch = %theirs, "registering again");
             let now = Instant::now();
             self.register_at = Some(self.admitted_at.map_or(now, |at| now.max(at + self.gap)));
         }
-        if !estranged {
+        if !is_unregistered {
             self.set_confirmed(true);
         }
-        if !answer.authorities.is_empty() {
-            let believed = Some((url.to_owned(), answer.authorities));
-            self.view.send_if_modified(|view| std::mem::replace(&mut view.believed, believed.clone()) != believed);
+        if !response.authorities.is_empty() {
+            let leader_cas = Some((url.to_owned(), response.authorities));
+            self.view
+                .send_if_modified(|view| std::mem::replace(&mut view.leader_cas, leader_cas.clone()) != leader_cas);
         }
-        if answer.known {
-            self.learn_nodes(&answer.directory);
-            if let Some(servers) = answer.servers {
-                self.servers_revision = answer.servers_revision;
+        if response.known {
+            self.learn_nodes(&response.directory);
+            if let Some(servers) = response.servers {
+                self.servers_revision = response.servers_revision;
                 self.view.send_modify(|view| view.learn_servers(servers));
             }
         }
@@ -307,76 +310,85 @@ impl Membership {
     }
 
     /// Persists the pending incarnation if needed, then registers with the next node.
-    fn come(&mut self) {
-        if let Some(coming) = self.coming {
-            return self.register(coming);
+    fn start_registration(&mut self) {
+        if let Some(registration) = self.registration {
+            return self.register(registration);
         }
         self.preparing = true;
         let (identity, clock, store) = (Arc::clone(&self.identity), self.clock.clone(), Arc::clone(&self.store));
         self.pending.push(Box::pin(async move {
-            let prepared = blocking(move || store.insisting(|| held(&identity).begin_coming(&clock))).await;
-            Event::Prepared(prepared.unwrap_or_else(|error| Err(error.into())))
+            let prepared =
+                blocking(move || store.retry_with_reserve(|| lock_identity(&identity).begin_registration(&clock)))
+                    .await;
+            MembershipEvent::Prepared(prepared.unwrap_or_else(|error| Err(error.into())))
         }));
     }
 
-    fn register(&mut self, coming: Coming) {
-        self.coming = Some(coming);
-        let Some(node) = self.nodes.get(self.turn % self.nodes.len().max(1)) else { return };
-        self.turn = self.turn.wrapping_add(1);
+    fn register(&mut self, registration: PendingRegistration) {
+        self.registration = Some(registration);
+        let Some(node) = self.nodes.get(self.next_node % self.nodes.len().max(1)) else { return };
+        self.next_node = self.next_node.wrapping_add(1);
         self.registering += 1;
         let now = Instant::now();
-        self.register_at = Some(now + HEDGE);
+        self.register_at = Some(now + HEDGE_DELAY);
         let generation = self.calls.stamp().generation;
         // A recovered index may be older than this server. Then it has not removed the server, and assigns a new id.
         // An admin's token does the same after a rollback or a removal, but only when the process starts.
         let token = self.readmission.as_ref().and_then(|request| request.token.as_ref()?.read().ok());
         let is_invited = token.is_some_and(|token| token.id.0 & AUTOMATIC_TOKEN_BITS != AUTOMATIC_TOKEN_BITS);
         let rejoins = generation != self.admitted_in || (is_invited && self.admitted_at.is_none());
-        let attempt = Attempt { url: node.url.clone(), started: now, coming, generation, rejoins };
+        let attempt = RegistrationAttempt { url: node.url.clone(), started: now, registration, generation, rejoins };
         let readmission = self.readmission.clone().filter(|_| rejoins);
         let calls = self.calls.clone();
         let bound = self.view.borrow().bound;
-        let about = RegisterRequest {
+        let register_request = RegisterRequest {
             server_id: bound.filter(|_| !rejoins).map(|(_, server_id)| server_id),
             cluster_id: bound.map(|(cluster_id, _)| cluster_id),
-            last: coming.last,
-            next: Some(coming.next),
-            doubts: coming.doubts,
-            ..self.about.clone()
+            last: registration.last,
+            next: Some(registration.next),
+            doubts: registration.needs_verification,
+            ..self.register_request.clone()
         };
         self.pending.push(Box::pin(async move {
-            let answer = calls.register(&attempt.url, generation, readmission.as_ref(), &about).await;
-            Event::Registered { attempt, answer }
+            let response = calls.register(&attempt.url, generation, readmission.as_ref(), &register_request).await;
+            MembershipEvent::Registered { attempt, response }
         }));
     }
 
     /// Whether the server was admitted after this attempt started, which makes its response stale.
-    fn is_late(&self, attempt: &Attempt) -> bool {
+    fn is_superseded(&self, attempt: &RegistrationAttempt) -> bool {
         self.admitted_at.is_some_and(|at| at >= attempt.started)
     }
 
     /// # Errors
     /// When the directory says that it will never admit this data directory.
-    fn registered(&mut self, attempt: Attempt, answer: Result<RegisterAnswer, CallError>) -> anyhow::Result<()> {
-        match answer {
-            _ if self.is_late(&attempt) => self.registering -= 1,
-            Ok(answer) => {
-                self.told_time(answer.now_ms);
-                let unsure = Doubt { first_ms: self.clock.agreed_ms(), pack: self.store.packed_lately() };
+    fn on_register_response(
+        &mut self,
+        attempt: RegistrationAttempt,
+        response: Result<RegisterResponse, DirectoryCallError>,
+    ) -> anyhow::Result<()> {
+        match response {
+            _ if self.is_superseded(&attempt) => self.registering -= 1,
+            Ok(response) => {
+                self.update_agreed_time(response.now_ms);
+                let unverified =
+                    UnverifiedWrites { first_ms: self.clock.agreed_ms(), pack: self.store.first_recent_segment() };
                 let (identity, store) = (Arc::clone(&self.identity), Arc::clone(&self.store));
                 self.pending.push(Box::pin(async move {
-                    let cluster = (answer.cluster_id, attempt.generation);
-                    let (id, next) = ((answer.server_id, attempt.rejoins), attempt.coming.next);
-                    let keep = move || store.insisting(|| held(&identity).admit(cluster, id, next, unsure));
-                    let kept = blocking(keep).await;
-                    let kept = kept.unwrap_or_else(|error| Err(AdmitError::Disk(error.into())));
-                    Event::Kept { attempt, answer: Box::new(answer), kept }
+                    let cluster = (response.cluster_id, attempt.generation);
+                    let (id, next) = ((response.server_id, attempt.rejoins), attempt.registration.next);
+                    let persist = move || {
+                        store.retry_with_reserve(|| lock_identity(&identity).admit(cluster, id, next, unverified))
+                    };
+                    let persisted = blocking(persist).await;
+                    let persisted = persisted.unwrap_or_else(|error| Err(AdmitError::Disk(error.into())));
+                    MembershipEvent::Persisted { attempt, response: Box::new(response), persisted }
                 }));
             }
-            Err(CallError::Refused { status: StatusCode::BAD_REQUEST, detail }) => anyhow::bail!(detail),
+            Err(DirectoryCallError::Refused { status: StatusCode::BAD_REQUEST, detail }) => anyhow::bail!(detail),
             Err(error) => {
                 self.registering -= 1;
-                self.put_off(&attempt.url, &error.to_string());
+                self.schedule_retry(&attempt.url, &error.to_string());
             }
         }
         Ok(())
@@ -384,7 +396,7 @@ impl Membership {
 
     /// Logs the failure unless it repeats the last one, and schedules a retry. Refusals are retried too: a duplicate
     /// identity or too many restarts may be temporary.
-    fn put_off(&mut self, asked: &str, failure: &str) {
+    fn schedule_retry(&mut self, asked: &str, failure: &str) {
         self.failures += 1;
         self.set_confirmed(false);
         if self.last_failure.as_deref() != Some(failure) {
@@ -396,27 +408,27 @@ impl Membership {
 
     /// Capabilities expire by the cluster's agreed time. The value lags by the response's transit time, at most the
     /// heartbeat timeout.
-    fn told_time(&self, now_ms: Option<u64>) {
+    fn update_agreed_time(&self, now_ms: Option<u64>) {
         if let Some(now_ms) = now_ms {
             self.clock.agreed_is(now_ms, "the directory nodes");
         }
     }
 
-    fn admitted(&mut self, attempt: &Attempt, answer: RegisterAnswer) {
+    fn on_admitted(&mut self, attempt: &RegistrationAttempt, response: RegisterResponse) {
         self.admitted_in = attempt.generation;
-        self.calls.bind(answer.cluster_id);
+        self.calls.bind(response.cluster_id);
         self.failures = 0;
         self.register_at = None;
-        self.coming = None;
+        self.registration = None;
         self.last_failure = None;
         self.admitted_at = Some(Instant::now());
-        self.heartbeat = Duration::from_millis(answer.heartbeat_ms.clamp(*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end()));
-        let inventory = Duration::from_millis(answer.inventory_ms.clamp(*INVENTORY_MS.start(), *INVENTORY_MS.end()));
+        self.heartbeat = Duration::from_millis(response.heartbeat_ms.clamp(*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end()));
+        let inventory = Duration::from_millis(response.inventory_ms.clamp(*INVENTORY_MS.start(), *INVENTORY_MS.end()));
         self.metrics.registrations.inc();
-        self.learn_nodes(&answer.directory);
+        self.learn_nodes(&response.directory);
         // Try the responding node first next time.
-        self.turn = self.nodes.iter().position(|node| node.url == attempt.url).unwrap_or(0);
-        let RegisterAnswer { cluster_id, server_id, epoch, servers, servers_revision, .. } = answer;
+        self.next_node = self.nodes.iter().position(|node| node.url == attempt.url).unwrap_or(0);
+        let RegisterResponse { cluster_id, server_id, epoch, servers, servers_revision, .. } = response;
         self.servers_revision = servers_revision;
         if self.own() == Some((cluster_id, server_id, epoch)) {
             self.gap = (self.gap * 2).min(max_gap());
@@ -450,18 +462,20 @@ impl Membership {
     }
 
     /// Sets the node list to the configured nodes plus those that the directory reported.
-    fn learn_nodes(&mut self, told: &[String]) {
-        let mut nodes: Vec<Node> = Vec::new();
-        for url in self.configured.iter().map(String::as_str).chain(told.iter().map(|url| url.trim_end_matches('/'))) {
+    fn learn_nodes(&mut self, reported: &[String]) {
+        let mut nodes: Vec<HeartbeatTarget> = Vec::new();
+        for url in
+            self.configured.iter().map(String::as_str).chain(reported.iter().map(|url| url.trim_end_matches('/')))
+        {
             if nodes.len() == MAX_NODES || nodes.iter().any(|node| node.url == url) {
                 continue;
             }
             let known = self.nodes.iter().position(|node| node.url == url).map(|at| self.nodes.swap_remove(at));
-            nodes.push(known.unwrap_or_else(|| Node {
+            nodes.push(known.unwrap_or_else(|| HeartbeatTarget {
                 url: url.to_owned(),
                 reachable: None,
                 waiting: false,
-                knows: false,
+                notified_of_stop: false,
             }));
         }
         let urls: Vec<String> = nodes.iter().map(|node| node.url.clone()).collect();

@@ -14,48 +14,48 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
-use super::load::Load;
-use super::store::{Store, StoreError};
-use ringmaster_listener::Counts;
+use super::load::FileServerLoad;
+use super::store::{BlobStore, BlobStoreError};
+use ringmaster_listener::ListenerMetrics;
 use ringmaster_protocol::registration::ScrubPass;
 
-type Level = Gauge<u64, AtomicU64>;
+type U64Gauge = Gauge<u64, AtomicU64>;
 
 /// The method and route of a call. The set of values is fixed, whatever a client sends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Asked {
+struct BlobCallLabels {
     call: String,
 }
 
 #[derive(Debug)]
-struct Seconds(Family<Asked, Histogram>);
+struct BlobCallDurations(Family<BlobCallLabels, Histogram>);
 
-impl Default for Seconds {
+impl Default for BlobCallDurations {
     fn default() -> Self {
         Self(Family::new_with_constructor(|| Histogram::new(exponential_buckets(0.000_25, 4.0, 9))))
     }
 }
 
 #[derive(Debug)]
-struct Sizes(Histogram);
+struct BatchSizeHistogram(Histogram);
 
-impl Default for Sizes {
+impl Default for BatchSizeHistogram {
     fn default() -> Self {
         Self(Histogram::new(exponential_buckets(1.0, 2.0, 9)))
     }
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Metrics {
+pub(super) struct FileServerMetrics {
     pub(super) stored: Counter,
     pub(super) stored_bytes: Counter,
     pub(super) served_bytes: Counter,
-    pub(super) load: Arc<Load>,
+    pub(super) load: Arc<FileServerLoad>,
     pub(super) deleted: Counter,
     pub(super) refused_deletions: Counter,
     pub(super) damaged_positions: Counter,
-    seconds: Seconds,
-    batches: Sizes,
+    seconds: BlobCallDurations,
+    batches: BatchSizeHistogram,
     pub(super) registrations: Counter,
     pub(super) heartbeats_failed: Counter,
     pub(super) inventories: Counter,
@@ -65,33 +65,33 @@ pub(super) struct Metrics {
     pub(super) scrubbed_bytes: Counter,
     pub(super) scrub_damaged: Counter,
     /// Unix time in seconds; 0 before the first complete scrub.
-    pub(super) scrub_last_completed: Level,
+    pub(super) scrub_last_completed: U64Gauge,
     /// The progress of a scrub that was explicitly requested.
-    pub(super) asked_scrub: Mutex<Option<ScrubPass>>,
-    damaged: Level,
-    damaged_segments: Level,
-    writable: Level,
-    blobs: Level,
-    used: Level,
-    free: Level,
-    capacity: Level,
-    epoch: Level,
-    index_memory: Level,
-    index_compactions: Level,
-    index_stopped: Level,
+    pub(super) requested_scrub: Mutex<Option<ScrubPass>>,
+    damaged: U64Gauge,
+    damaged_segments: U64Gauge,
+    writable: U64Gauge,
+    blobs: U64Gauge,
+    used: U64Gauge,
+    free: U64Gauge,
+    capacity: U64Gauge,
+    epoch: U64Gauge,
+    index_memory: U64Gauge,
+    index_compactions: U64Gauge,
+    index_stopped: U64Gauge,
 }
 
-impl Metrics {
+impl FileServerMetrics {
     /// `call` is a method and a route pattern. `elapsed` is the time until the response headers.
-    pub(super) fn count(&self, call: String, took: Duration) {
-        self.seconds.0.get_or_create(&Asked { call }).observe(took.as_secs_f64());
+    pub(super) fn count(&self, call: String, elapsed: Duration) {
+        self.seconds.0.get_or_create(&BlobCallLabels { call }).observe(elapsed.as_secs_f64());
     }
 
     pub(super) fn count_batch(&self, copies: usize) {
         self.batches.0.observe(copies as f64);
     }
 
-    pub(super) fn registry(&self, store: &Store, connections: &Counts) -> Registry {
+    pub(super) fn registry(&self, store: &BlobStore, connections: &ListenerMetrics) -> Registry {
         let mut all = connection_registry(connections);
         let registry = all.sub_registry_with_prefix("ringmaster_fileserver");
         registry.register("stored", "Copies stored", self.stored.clone());
@@ -168,7 +168,7 @@ impl Metrics {
             "Duration of pack segment syncs, each shared by a group of small copies",
             store.sync_seconds(),
         );
-        for (name, help, level) in [
+        for (name, help, gauge) in [
             (
                 "index_memory_bytes",
                 "Bytes of copy index changes in memory that are not flushed yet",
@@ -181,17 +181,17 @@ impl Metrics {
                 &self.index_stopped,
             ),
         ] {
-            registry.register(name, help, level.clone());
+            registry.register(name, help, gauge.clone());
         }
         all
     }
 
-    pub(super) fn asked_scrub(&self) -> Option<ScrubPass> {
-        *self.asked_scrub.lock()
+    pub(super) fn requested_scrub(&self) -> Option<ScrubPass> {
+        *self.requested_scrub.lock()
     }
 
     /// Updates the gauges. Blocks, and fails if the file system cannot be measured.
-    pub(super) fn measure(&self, store: &Store, epoch: u64) -> Result<(), StoreError> {
+    pub(super) fn measure(&self, store: &BlobStore, epoch: u64) -> Result<(), BlobStoreError> {
         let (usage, index) = (store.usage()?, store.backlog());
         self.index_memory.set(index.map_or(0, |index| index.memory));
         self.index_compactions.set(index.map_or(0, |index| index.compactions));
@@ -209,9 +209,9 @@ impl Metrics {
 }
 
 /// A registry with only the metrics of the listeners.
-pub(super) fn connection_registry(connections: &Counts) -> Registry {
+pub(super) fn connection_registry(connections: &ListenerMetrics) -> Registry {
     let mut all = Registry::default();
-    let (open, cut, refused) = (Counts::OPEN, Counts::CUT, Counts::REFUSED);
+    let (open, cut, refused) = (ListenerMetrics::OPEN, ListenerMetrics::CUT, ListenerMetrics::REFUSED);
     // The encoder itself appends `_total` to a counter's name and a full stop to its help text.
     let plain = |name: &'static str| name.trim_end_matches("_total");
     all.register(open.0, open.1, connections.open());

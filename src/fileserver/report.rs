@@ -4,34 +4,34 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::calls::{CallError, Calls};
-use super::view::View;
-use ringmaster_protocol::inventory::{InventoryAnswer, InventoryReport, InventorySum};
+use super::calls::{DirectoryCallError, DirectoryCalls};
+use super::view::MembershipView;
+use ringmaster_protocol::inventory::{InventoryReport, InventoryResponse, InventorySum};
 use ringmaster_types::{Epoch, ServerId};
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-pub(super) struct Reporter {
+pub(super) struct InventoryReportSender {
     /// Names the kind of report in log messages.
-    what: &'static str,
-    calls: Calls,
-    view: watch::Receiver<View>,
+    description: &'static str,
+    calls: DirectoryCalls,
+    view: watch::Receiver<MembershipView>,
     /// A wrapping counter that selects the node. It advances only after a failure.
-    turn: usize,
+    node_index: usize,
     /// Failures since a report was last accepted.
     failures: usize,
     last_failure: Option<String>,
 }
 
-impl Reporter {
-    pub(super) fn new(what: &'static str, calls: Calls, view: watch::Receiver<View>) -> Self {
-        Self { what, calls, view, turn: 0, failures: 0, last_failure: None }
+impl InventoryReportSender {
+    pub(super) fn new(description: &'static str, calls: DirectoryCalls, view: watch::Receiver<MembershipView>) -> Self {
+        Self { description, calls, view, node_index: 0, failures: 0, last_failure: None }
     }
 
     /// Returns this server's id and epoch, waiting for its admission, possibly forever.
     pub(super) async fn admitted(&mut self) -> (ServerId, Epoch) {
-        let own = |view: &View| Some((view.bound?.1, view.epoch?));
+        let own = |view: &MembershipView| Some((view.bound?.1, view.epoch?));
         let seen = self.view.wait_for(|view| own(view).is_some()).await.ok().and_then(|view| own(&view));
         match seen {
             Some(own) => own,
@@ -49,7 +49,7 @@ impl Reporter {
         self.view.borrow().inventory
     }
 
-    pub(super) async fn learned(&mut self) {
+    pub(super) async fn view_changed(&mut self) {
         if self.view.changed().await.is_err() {
             std::future::pending().await
         }
@@ -57,43 +57,43 @@ impl Reporter {
 
     /// Sends a report to one node. Returns `None` on failure, after a backoff if every node has failed. The caller then
     /// rebuilds the report, which may be outdated, and retries.
-    pub(super) async fn send(&mut self, report: &InventoryReport) -> Option<InventoryAnswer> {
+    pub(super) async fn send(&mut self, report: &InventoryReport) -> Option<InventoryResponse> {
         let node = self.next_node().await?;
-        let answer = self.calls.inventory(&node, report).await;
-        self.taken(&node, answer).await
+        let response = self.calls.inventory(&node, report).await;
+        self.handle_result(&node, response).await
     }
 
     /// Whether the directory's records match `sum`. Fails as [`Self::send`] does.
     pub(super) async fn compare(&mut self, sum: &InventorySum) -> Option<bool> {
         let node = self.next_node().await?;
-        let answer = self.calls.compare(&node, sum).await;
-        Some(self.taken(&node, answer).await?.agrees)
+        let response = self.calls.compare(&node, sum).await;
+        Some(self.handle_result(&node, response).await?.agrees)
     }
 
     async fn next_node(&self) -> Option<String> {
         let nodes = self.view.borrow().nodes.clone();
-        let node = nodes.get(self.turn % nodes.len().max(1)).cloned();
+        let node = nodes.get(self.node_index % nodes.len().max(1)).cloned();
         if node.is_none() {
             tokio::time::sleep(MAX_BACKOFF).await;
         }
         node
     }
 
-    async fn taken<T>(&mut self, node: &str, answer: Result<T, CallError>) -> Option<T> {
-        match answer {
-            Ok(answer) => {
+    async fn handle_result<T>(&mut self, node: &str, response: Result<T, DirectoryCallError>) -> Option<T> {
+        match response {
+            Ok(response) => {
                 self.failures = 0;
                 if self.last_failure.take().is_some() {
-                    tracing::info!(node, "{} was accepted after a retry", self.what);
+                    tracing::info!(node, "{} was accepted after a retry", self.description);
                 }
-                Some(answer)
+                Some(response)
             }
             Err(error) => {
-                self.turn = self.turn.wrapping_add(1);
+                self.node_index = self.node_index.wrapping_add(1);
                 self.failures += 1;
                 let failure = error.to_string();
                 if self.last_failure.as_ref() != Some(&failure) {
-                    tracing::warn!(node, failure, "{} was not accepted; retrying", self.what);
+                    tracing::warn!(node, failure, "{} was not accepted; retrying", self.description);
                     self.last_failure = Some(failure);
                 }
                 let nodes = self.view.borrow().nodes.len();

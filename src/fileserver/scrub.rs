@@ -16,44 +16,44 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use self::progress::{Pass, Progress, ProgressFile};
+use self::progress::{ActiveScrubPass, ScrubProgress, ScrubProgressFile};
 use super::check::{check_block, open};
-use super::metrics::Metrics;
-use super::pace::Pace;
-use super::store::{Store, StoreError, Swept};
-use super::transfer::{IntakeError, ask, blocking};
-use crate::hooks::{RarePath, tuned_count, tuned_delay};
+use super::metrics::FileServerMetrics;
+use super::store::{BlobStore, BlobStoreError, SegmentScrubStats};
+use super::throttle::ByteThrottle;
+use super::transfer::{IntakeError, blocking, query_store};
+use crate::hooks::{FileServerRarePath, tuned_count, tuned_delay};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::registration::ScrubPass;
 use ringmaster_types::BlobId;
 
 /// Minimum bytes per second, so that the last blob of a small store does not wait for a week.
-const LEAST_RATE: u64 = 1024 * 1024;
+const MIN_RATE: u64 = 1024 * 1024;
 /// The fixed cost of a blob: opening its file takes about as long as reading this many bytes.
 const BLOB_COST: u64 = 16 * 1024;
 /// How often the wall clock is checked while no pass is due.
-const LONGEST_WAIT: Duration = Duration::from_secs(600);
+const MAX_WAIT: Duration = Duration::from_secs(600);
 /// Names this task in log messages about disk errors.
-const WHAT: &str = "the scrub";
+const TASK_NAME: &str = "the scrub";
 
-fn disk_pause() -> Duration {
+fn disk_retry_delay() -> Duration {
     tuned_delay("scrub pause after an error", 60_000, 1_000..=5_000)
 }
 
-fn page() -> usize {
+fn page_size() -> usize {
     tuned_count("scrub page", 256, 1..=16)
 }
 
 /// The settings of a file server's scrubber.
 #[derive(Clone, Copy, Debug)]
-pub struct Scrubbing {
+pub struct ScrubOptions {
     /// The duration of one full pass; zero disables automatic scrubs.
     pub interval: Duration,
     /// Maximum read rate, in bytes per second.
     pub max_rate: u64,
 }
 
-impl Default for Scrubbing {
+impl Default for ScrubOptions {
     fn default() -> Self {
         Self { interval: Duration::from_secs(7 * 24 * 3600), max_rate: 32 * 1024 * 1024 }
     }
@@ -61,57 +61,57 @@ impl Default for Scrubbing {
 
 /// Records that a pass was requested. Further requests have no effect until it completes.
 #[derive(Clone, Debug)]
-pub(super) struct Demand(Arc<watch::Sender<bool>>);
+pub(super) struct ScrubTrigger(Arc<watch::Sender<bool>>);
 
-impl Demand {
+impl ScrubTrigger {
     pub(super) fn new() -> Self {
         Self(Arc::new(watch::Sender::new(false)))
     }
 
-    pub(super) fn make(&self) {
+    pub(super) fn request(&self) {
         self.0.send_replace(true);
     }
 
-    fn is_made(&self) -> bool {
+    fn is_requested(&self) -> bool {
         *self.0.borrow()
     }
 
-    async fn made(&self) {
+    async fn requested(&self) {
         // Cannot fail, because `self` holds the sender.
-        let _ = self.0.subscribe().wait_for(|made| *made).await;
+        let _ = self.0.subscribe().wait_for(|requested| *requested).await;
     }
 }
 
 pub(super) struct Scrubber {
-    store: Arc<Store>,
-    metrics: Arc<Metrics>,
+    store: Arc<BlobStore>,
+    metrics: Arc<FileServerMetrics>,
     clock: SharedClock,
-    settings: Scrubbing,
-    demand: Demand,
-    file: ProgressFile,
-    progress: Progress,
+    settings: ScrubOptions,
+    trigger: ScrubTrigger,
+    file: ScrubProgressFile,
+    progress: ScrubProgress,
 }
 
 impl Scrubber {
     /// Loads the saved position. Blocks.
     pub(super) fn open(
         data_dir: &Path,
-        store: Arc<Store>,
-        metrics: Arc<Metrics>,
+        store: Arc<BlobStore>,
+        metrics: Arc<FileServerMetrics>,
         clock: SharedClock,
-        settings: Scrubbing,
+        settings: ScrubOptions,
     ) -> Self {
-        let (file, progress) = ProgressFile::open(data_dir);
-        let demand = Demand::new();
+        let (file, progress) = ScrubProgressFile::open(data_dir);
+        let trigger = ScrubTrigger::new();
         if progress.pass.as_ref().is_some_and(|pass| pass.demanded) {
-            demand.make();
+            trigger.request();
         }
         metrics.scrub_last_completed.set(progress.completed_wall_ms.unwrap_or(0) / 1000);
-        Self { store, metrics, clock, settings, demand, file, progress }
+        Self { store, metrics, clock, settings, trigger, file, progress }
     }
 
-    pub(super) fn demand(&self) -> Demand {
-        self.demand.clone()
+    pub(super) fn trigger(&self) -> ScrubTrigger {
+        self.trigger.clone()
     }
 
     /// Runs until `stop`.
@@ -125,11 +125,11 @@ impl Scrubber {
 
     async fn passes(&mut self) {
         loop {
-            let goes_on = match &self.progress.pass {
+            let resumes = match &self.progress.pass {
                 Some(pass) => pass.demanded || !self.settings.interval.is_zero(),
                 None => false,
             };
-            if !goes_on {
+            if !resumes {
                 self.wait_until_due().await;
                 self.begin().await;
             }
@@ -140,28 +140,28 @@ impl Scrubber {
     async fn wait_until_due(&mut self) {
         loop {
             let wait = match self.settings.interval.as_millis() {
-                0 => LONGEST_WAIT,
+                0 => MAX_WAIT,
                 interval => {
                     let now = self.clock.wall_ms();
                     // A clock that was set back must not keep the scrubber waiting for longer than an interval.
-                    let begun = self.progress.begun_wall_ms.map(|begun| begun.min(now));
-                    let left = begun.map_or(0, |begun| interval.saturating_sub(u128::from(now - begun)));
-                    Duration::from_millis(u64::try_from(left).unwrap_or(u64::MAX)).min(LONGEST_WAIT)
+                    let started = self.progress.begun_wall_ms.map(|started| started.min(now));
+                    let left = started.map_or(0, |started| interval.saturating_sub(u128::from(now - started)));
+                    Duration::from_millis(u64::try_from(left).unwrap_or(u64::MAX)).min(MAX_WAIT)
                 }
             };
             let is_due = !self.settings.interval.is_zero() && wait.is_zero();
-            if is_due || self.demand.is_made() {
+            if is_due || self.trigger.is_requested() {
                 return;
             }
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
-                () = self.demand.made() => {}
+                () = self.trigger.requested() => {}
             }
         }
     }
 
     async fn begin(&mut self) {
-        let demanded = self.demand.is_made();
+        let demanded = self.trigger.is_requested();
         self.progress.begin(self.clock.wall_ms(), demanded);
         tracing::info!(demanded, "full scrub started");
         self.save().await;
@@ -169,38 +169,41 @@ impl Scrubber {
 
     /// Runs the current pass to its end.
     async fn pass(&mut self) {
-        let mut pace = Pace::new(LEAST_RATE);
+        let mut throttle = ByteThrottle::new(MIN_RATE);
         while let Some(pass) = self.progress.pass.clone() {
-            self.tell();
-            if self.demand.is_made() && !pass.demanded {
+            self.publish_progress();
+            if self.trigger.is_requested() && !pass.demanded {
                 self.begin().await;
                 continue;
             }
             if pass.past_files {
-                if !self.sweep(&pass, &mut pace).await {
+                if !self.scrub_next_segment(&pass, &mut throttle).await {
                     return self.finish().await;
                 }
                 continue;
             }
-            let Some(ids) =
-                ask(&self.store, WHAT, disk_pause(), move |store| store.ids_in_files(pass.after, page())).await
+            let Some(ids) = query_store(&self.store, TASK_NAME, disk_retry_delay(), move |store| {
+                store.ids_in_files(pass.after, page_size())
+            })
+            .await
             else {
                 continue;
             };
             if ids.is_empty() {
-                let last_segment = ask(&self.store, WHAT, disk_pause(), |store| store.newest_pack()).await;
+                let last_segment =
+                    query_store(&self.store, TASK_NAME, disk_retry_delay(), |store| store.newest_segment()).await;
                 if last_segment.is_some() {
-                    self.progress.pass = Some(Pass { past_files: true, last_segment, ..pass });
+                    self.progress.pass = Some(ActiveScrubPass { past_files: true, last_segment, ..pass });
                 }
                 continue;
             }
             for blob_id in ids {
-                pace.change(self.rate(pass.demanded));
-                let demand = self.demand.clone();
+                throttle.set_rate(self.rate(pass.demanded));
+                let trigger = self.trigger.clone();
                 tokio::select! {
-                    () = self.look(blob_id, &mut pace) => {}
+                    () = self.scrub_blob(blob_id, &mut throttle) => {}
                     // A request restarts the pass at once, even in the middle of a large blob.
-                    () = demand.made(), if !pass.demanded => break,
+                    () = trigger.requested(), if !pass.demanded => break,
                 }
                 if self.file.is_due() {
                     self.save().await;
@@ -210,24 +213,27 @@ impl Scrubber {
     }
 
     /// Scrubs the next pack segment. Returns false if none is left.
-    async fn sweep(&mut self, pass: &Pass, pace: &mut Pace) -> bool {
+    async fn scrub_next_segment(&mut self, pass: &ActiveScrubPass, throttle: &mut ByteThrottle) -> bool {
         let (after, last) = (pass.segment, pass.last_segment.unwrap_or(u32::MAX));
-        let Some(swept) = ask(&self.store, WHAT, disk_pause(), move |store| store.sweep(after, last)).await else {
+        let Some(stats) =
+            query_store(&self.store, TASK_NAME, disk_retry_delay(), move |store| store.scrub_segment(after, last))
+                .await
+        else {
             return true;
         };
-        let Some(swept) = swept else { return false };
-        let Swept { segment, copies, bytes, damaged } = swept;
+        let Some(stats) = stats else { return false };
+        let SegmentScrubStats { segment, copies, bytes, damaged } = stats;
         if damaged > 0 {
             tracing::error!(segment, damaged, "the scrub found damaged copies in a pack segment");
         }
-        self.note(copies, bytes, damaged);
-        self.progress.swept(&swept);
-        self.tell();
-        pace.change(self.rate(pass.demanded));
-        let demand = self.demand.clone();
+        self.record_metrics(copies, bytes, damaged);
+        self.progress.record_segment(&stats);
+        self.publish_progress();
+        throttle.set_rate(self.rate(pass.demanded));
+        let trigger = self.trigger.clone();
         tokio::select! {
-            () = pace.spend(bytes) => {}
-            () = demand.made(), if !pass.demanded => {}
+            () = throttle.spend(bytes) => {}
+            () = trigger.requested(), if !pass.demanded => {}
         }
         if self.file.is_due() {
             self.save().await;
@@ -235,9 +241,9 @@ impl Scrubber {
         true
     }
 
-    fn note(&self, copies: u64, bytes: u64, damaged: u64) {
+    fn record_metrics(&self, copies: u64, bytes: u64, damaged: u64) {
         if damaged > 0 {
-            RarePath::ScrubFindsDamage.reached();
+            FileServerRarePath::ScrubFindsDamage.reached();
         }
         self.metrics.scrubbed_blobs.inc_by(copies);
         self.metrics.scrubbed_bytes.inc_by(bytes);
@@ -246,46 +252,46 @@ impl Scrubber {
 
     /// The target read rate, in bytes per second.
     fn rate(&self, demanded: bool) -> u64 {
-        let most = self.settings.max_rate.max(LEAST_RATE);
+        let max_rate = self.settings.max_rate.max(MIN_RATE);
         let seconds = self.settings.interval.as_secs();
         if demanded || seconds == 0 {
-            return most;
+            return max_rate;
         }
         let (bytes, blobs) = self.store.totals();
-        (bytes.saturating_add(blobs.saturating_mul(BLOB_COST)) / seconds).clamp(LEAST_RATE, most)
+        (bytes.saturating_add(blobs.saturating_mul(BLOB_COST)) / seconds).clamp(MIN_RATE, max_rate)
     }
 
-    async fn look(&mut self, blob_id: BlobId, pace: &mut Pace) {
-        pace.spend(BLOB_COST).await;
+    async fn scrub_blob(&mut self, blob_id: BlobId, throttle: &mut ByteThrottle) {
+        throttle.spend(BLOB_COST).await;
         let mut damaged = 0;
-        match self.read(blob_id, pace).await {
+        match self.read(blob_id, throttle).await {
             Ok(()) => {}
-            Err(IntakeError::Store(StoreError::Missing)) => {}
-            Err(IntakeError::Store(StoreError::Damaged { what, .. })) => {
+            Err(IntakeError::Store(BlobStoreError::Missing)) => {}
+            Err(IntakeError::Store(BlobStoreError::Damaged { what, .. })) => {
                 damaged = 1;
                 tracing::error!(%blob_id, what, "the scrub found a damaged copy");
             }
             Err(error) => tracing::warn!(%blob_id, %error, "the scrub could not read a copy"),
         }
-        self.note(1, 0, damaged);
-        self.progress.seen(blob_id, damaged);
-        self.tell();
+        self.record_metrics(1, 0, damaged);
+        self.progress.record_blob(blob_id, damaged);
+        self.publish_progress();
     }
 
     /// Reads a copy to its end, from where an earlier process has left off.
-    async fn read(&mut self, blob_id: BlobId, pace: &mut Pace) -> Result<(), IntakeError> {
+    async fn read(&mut self, blob_id: BlobId, throttle: &mut ByteThrottle) -> Result<(), IntakeError> {
         let reader = open(&self.store, blob_id).await?;
         let copy = reader.record();
         let mut reader = reader.select(&(self.progress.offset_in(&copy)..copy.size));
         while !reader.is_done() {
             let (bytes, rest) = check_block(reader).await?;
             reader = rest;
-            self.note(0, bytes, 0);
+            self.record_metrics(0, bytes, 0);
             self.progress.advance(&copy, bytes);
             if self.file.is_due() {
                 self.save().await;
             }
-            pace.spend(bytes).await;
+            throttle.spend(bytes).await;
         }
         Ok(())
     }
@@ -297,25 +303,25 @@ impl Scrubber {
             let (blobs, bytes, damaged) = (pass.blobs, pass.bytes, pass.damaged);
             tracing::info!(blobs, bytes, damaged, seconds, "full scrub finished");
             if pass.demanded {
-                self.demand.0.send_replace(false);
+                self.trigger.0.send_replace(false);
             }
         }
         self.metrics.scrub_last_completed.set(now / 1000);
-        self.tell();
+        self.publish_progress();
         self.save().await;
     }
 
     /// Publishes the progress of a requested pass for the next heartbeat.
-    fn tell(&self) {
+    fn publish_progress(&self) {
         let pass = self.progress.pass.as_ref().filter(|pass| pass.demanded);
-        let told = pass.map(|pass| ScrubPass { copies: pass.blobs, damaged: pass.damaged });
-        *self.metrics.asked_scrub.lock() = told;
+        let report = pass.map(|pass| ScrubPass { copies: pass.blobs, damaged: pass.damaged });
+        *self.metrics.requested_scrub.lock() = report;
     }
 
     async fn save(&mut self) {
         let (file, progress) = (self.file.clone(), self.progress.clone());
         let store = Arc::clone(&self.store);
-        self.file.was_saved();
+        self.file.mark_saved();
         match blocking(move || -> anyhow::Result<()> {
             // An empty mount point, or another disk, must not get the file.
             store.check_in_place()?;

@@ -2,24 +2,24 @@
 
 use std::path::PathBuf;
 
-use super::scrub::Scrubbing;
-use ringmaster_listener::Limits;
+use super::scrub::ScrubOptions;
+use ringmaster_listener::ListenerLimits;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::join::SignedJoinToken;
 
 /// As [`FileServerOptions`](crate::FileServerOptions), with a port in place of the sockets.
 #[derive(Clone)]
-pub struct Settings {
+pub struct FileServerSettings {
     pub port: u16,
     pub data_dir: PathBuf,
     pub advertise: String,
     pub zone: String,
     pub machine: String,
     pub directory: Vec<String>,
-    pub join_token: Option<SignedToken>,
+    pub join_token: Option<SignedJoinToken>,
     pub clock: SharedClock,
     pub capacity: Option<u64>,
     pub pack_below: u64,
-    pub scrub: Scrubbing,
-    pub limits: Limits,
+    pub scrub: ScrubOptions,
+    pub limits: ListenerLimits,
 }

@@ -7,40 +7,42 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 pub use super::hooks::{
-    Bug, Confirmed, Erased, FileReliedOn, InventoryRound, LossReported, RarePath, SegmentUnlinked, Stored,
+    CopyConfirmedEvent, CopyErasedEvent, CopyStoredEvent, FileReliedOn, FileServerBug, FileServerRarePath,
+    InventoryRound, LossReported, SegmentUnlinked,
 };
-pub use super::settings::Settings;
-pub use super::store::{Contents, CopyOnDisk, SegmentOnDisk};
-use super::store::{Room, Store};
-use super::{Custodian, DiskList, Disks, FileServer, Process, launch};
-use ringmaster_listener::Socket;
+pub use super::settings::FileServerSettings;
+use super::store::{BlobStore, BlobStoreOptions};
+pub use super::store::{BlobStoreContents, CopyOnDisk, SegmentOnDisk};
+use super::{DiskList, DiskOpenHooks, DiskProcessState, FileServer, MultiDiskServer, launch};
+use ringmaster_listener::ListenSocket;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::join::SignedJoinToken;
 use ringmaster_types::{BlobId, CopyId};
 
 /// As [`start`](super::start), on a port of the calling simulated process and without monitoring.
 ///
 /// # Errors
 /// As [`start`](super::start).
-pub async fn start(settings: Settings) -> anyhow::Result<FileServer> {
-    let socket = Socket::simulated(settings.port)?;
-    launch(settings, socket, None, Process::default()).await
+pub async fn start(settings: FileServerSettings) -> anyhow::Result<FileServer> {
+    let socket = ListenSocket::simulated(settings.port)?;
+    launch(settings, socket, None, DiskProcessState::default()).await
 }
 
-/// As [`start_disks`](super::start_disks), on a port of the calling simulated process and without monitoring. All disks join
-/// with `settings.join_token`; `settings.data_dir` is not used.
+/// As [`start_disks`](super::start_disks), on a port of the calling simulated process and without monitoring. All disks
+/// join with `settings.join_token`; `settings.data_dir` is not used.
 ///
 /// # Errors
 /// As [`start_disks`](super::start_disks).
-pub async fn start_disks(settings: Settings, folders: Vec<PathBuf>) -> anyhow::Result<Disks> {
-    let (socket, custodian) = (Socket::simulated(settings.port)?, Arc::new(OneToken(settings.join_token.clone())));
-    Disks::launch(settings, socket, None, DiskList { folders, may_share_file_system: true }, custodian).await
+pub async fn start_disks(settings: FileServerSettings, folders: Vec<PathBuf>) -> anyhow::Result<MultiDiskServer> {
+    let (socket, hooks) =
+        (ListenSocket::simulated(settings.port)?, Arc::new(FixedTokenHooks(settings.join_token.clone())));
+    MultiDiskServer::launch(settings, socket, None, DiskList { folders, may_share_file_system: true }, hooks).await
 }
 
-struct OneToken(Option<SignedToken>);
+struct FixedTokenHooks(Option<SignedJoinToken>);
 
-impl Custodian for OneToken {
-    fn before_opening(&self, _: &Path) -> anyhow::Result<Option<SignedToken>> {
+impl DiskOpenHooks for FixedTokenHooks {
+    fn before_opening(&self, _: &Path) -> anyhow::Result<Option<SignedJoinToken>> {
         Ok(self.0.clone())
     }
 
@@ -52,19 +54,19 @@ pub fn totals(server: &FileServer) -> Option<(u64, u64)> {
     Some(server.store.upgrade()?.totals())
 }
 
-/// The copies in the files of a data directory; with `only`, those of one blob. It writes nothing and ignores the index, so a
-/// deleted copy reappears if the segment that recorded its deletion is gone.
+/// The copies in the files of a data directory; with `only`, those of one blob. It writes nothing and ignores the
+/// index, so a deleted copy reappears if the segment that recorded its deletion is gone.
 ///
 /// # Errors
 /// When a directory cannot be listed.
-pub fn inspect(data_dir: &Path, only: Option<BlobId>) -> io::Result<Contents> {
-    Contents::read(data_dir, only).map_err(io::Error::other)
+pub fn inspect(data_dir: &Path, only: Option<BlobId>) -> io::Result<BlobStoreContents> {
+    BlobStoreContents::read(data_dir, only).map_err(io::Error::other)
 }
 
 /// The segments in which the pack index counts live copies; none if it cannot be read. It writes nothing. A server that
 /// starts without one of them reports a loss.
 pub fn indexed_segments(data_dir: &Path) -> Vec<u32> {
-    Contents::indexed_segments(data_dir)
+    BlobStoreContents::indexed_segments(data_dir)
 }
 
 /// The copies that a file server would find if it started on a data directory.
@@ -72,13 +74,14 @@ pub fn indexed_segments(data_dir: &Path) -> Vec<u32> {
 /// Opening it does the recovery of a start, which writes, so use a private copy of the disk. Its only event is
 /// [`LossReported`].
 #[derive(Debug)]
-pub struct Inspection(Arc<Store>);
+pub struct BlobStoreInspection(Arc<BlobStore>);
 
-impl Inspection {
+impl BlobStoreInspection {
     /// # Errors
     /// When a file server could not start on `data_dir`.
     pub fn open(data_dir: &Path) -> anyhow::Result<Self> {
-        let store = Store::open(data_dir, Room { capacity: None, pack_below: 0 }, SharedClock::system())?;
+        let store =
+            BlobStore::open(data_dir, BlobStoreOptions { capacity: None, pack_below: 0 }, SharedClock::system())?;
         store.finish_recovery()?;
         Ok(Self(store))
     }
@@ -98,6 +101,6 @@ impl Inspection {
     /// When it is missing or damaged.
     pub fn read(&self, blob_id: BlobId) -> anyhow::Result<(CopyId, Bytes)> {
         let reader = self.0.read(blob_id)?;
-        Ok((reader.record().copy_id, reader.all()?))
+        Ok((reader.record().copy_id, reader.read_to_end()?))
     }
 }

@@ -16,18 +16,18 @@ use futures_util::{Stream, stream};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
-use super::store::{Block, CopyRecord, Reader, Store, StoreError};
+use super::store::{BlobStore, BlobStoreError, CopyReader, CopyRecord, VerifiedBlock};
 use ringmaster_platform::task::{self, BlockingTask};
 use ringmaster_types::{BlobId, Sha256};
 
 /// See [`blocking_inline`]. Far below the size of the pool, which a directory node in the same process shares.
-const FEW_BUSY: usize = 8;
+const MAX_BUSY_FOR_INLINE: usize = 8;
 
 /// The reason why a body was not stored. No partial data remains.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum IntakeError {
     #[error(transparent)]
-    Store(#[from] StoreError),
+    Store(#[from] BlobStoreError),
     #[error("the request body was interrupted: {0}")]
     Broken(Box<dyn std::error::Error + Send + Sync>),
     #[error("no data arrived for {} s", .0.as_secs())]
@@ -45,12 +45,12 @@ pub(super) enum IntakeError {
 }
 
 /// A copy whose first bytes have been read and checked.
-pub(super) struct Opened {
+pub(super) struct PrimedCopyRead {
     pub(super) record: CopyRecord,
     /// The byte range being read.
     pub(super) range: Range<u64>,
-    reader: Reader,
-    first: Block,
+    reader: CopyReader,
+    first: VerifiedBlock,
 }
 
 /// Opens a copy and reads its first block, so that damage there can still become an error response. `pick` selects the
@@ -59,11 +59,11 @@ pub(super) struct Opened {
 /// # Errors
 /// As [`BlobStore::read`]; also `Damaged` if the first chunk is damaged.
 pub(super) async fn open<E: Send + 'static>(
-    store: Arc<Store>,
+    store: Arc<BlobStore>,
     blob_id: BlobId,
     for_repair: bool,
     pick: impl FnOnce(u64) -> Result<Range<u64>, E> + Send + 'static,
-) -> Result<Result<Opened, E>, IntakeError> {
+) -> Result<Result<PrimedCopyRead, E>, IntakeError> {
     let opened = blocking(move || {
         let reader = store.read(blob_id)?.for_repair(for_repair);
         let record = reader.record();
@@ -75,78 +75,78 @@ pub(super) async fn open<E: Send + 'static>(
         let mut first = reader.next_block();
         match first.failure.take() {
             Some(failure) if first.bytes.is_empty() => Err(failure),
-            failure => Ok(Ok(Opened { record, range, reader, first: Block { failure, ..first } })),
+            failure => Ok(Ok(PrimedCopyRead { record, range, reader, first: VerifiedBlock { failure, ..first } })),
         }
     });
     Ok(opened.await??)
 }
 
-impl Opened {
+impl PrimedCopyRead {
     /// Streams the data. A failed check always ends the stream with an error.
     pub(super) fn into_stream(self) -> impl Stream<Item = Result<Bytes, IntakeError>> + Send + 'static {
-        enum State {
-            Send(Block, Reader),
-            Read(Box<dyn FnOnce() -> BlockingTask<(Block, Reader)> + Send>),
-            Fail(StoreError),
+        enum CopyStreamState {
+            Send(VerifiedBlock, CopyReader),
+            Read(Box<dyn FnOnce() -> BlockingTask<(VerifiedBlock, CopyReader)> + Send>),
+            Fail(BlobStoreError),
             End,
         }
-        stream::unfold(State::Send(self.first, self.reader), |state| async move {
+        stream::unfold(CopyStreamState::Send(self.first, self.reader), |state| async move {
             let (block, reader) = match state {
-                State::End => return None,
-                State::Fail(error) => {
+                CopyStreamState::End => return None,
+                CopyStreamState::Fail(error) => {
                     // The HTTP server discards unsent data when a body fails, but flushes while a body is pending.
                     // Yield so that the data before the bad chunk arrives. A client that resumes then starts at that
                     // chunk, and gets an error response instead of another broken connection.
                     tokio::task::yield_now().await;
-                    return Some((Err(error.into()), State::End));
+                    return Some((Err(error.into()), CopyStreamState::End));
                 }
-                State::Send(block, reader) => (block, reader),
-                State::Read(reading) => match joined(reading()).await {
+                CopyStreamState::Send(block, reader) => (block, reader),
+                CopyStreamState::Read(reading) => match join_task(reading()).await {
                     Ok(read) => read,
-                    Err(error) => return Some((Err(error), State::End)),
+                    Err(error) => return Some((Err(error), CopyStreamState::End)),
                 },
             };
-            let Block { bytes, failure } = block;
+            let VerifiedBlock { bytes, failure } = block;
             match failure {
-                Some(error) if bytes.is_empty() => Some((Err(error.into()), State::End)),
-                Some(error) => Some((Ok(bytes), State::Fail(error))),
+                Some(error) if bytes.is_empty() => Some((Err(error.into()), CopyStreamState::End)),
+                Some(error) => Some((Ok(bytes), CopyStreamState::Fail(error))),
                 None if bytes.is_empty() => None,
-                None if reader.is_done() => Some((Ok(bytes), State::End)),
+                None if reader.is_done() => Some((Ok(bytes), CopyStreamState::End)),
                 None if reader.reads_ahead() => {
-                    let reading = read_on(reader);
-                    Some((Ok(bytes), State::Read(Box::new(|| reading))))
+                    let reading = spawn_next_read(reader);
+                    Some((Ok(bytes), CopyStreamState::Read(Box::new(|| reading))))
                 }
-                None => Some((Ok(bytes), State::Read(Box::new(|| read_on(reader))))),
+                None => Some((Ok(bytes), CopyStreamState::Read(Box::new(|| spawn_next_read(reader))))),
             }
         })
     }
 }
 
-fn read_on(mut reader: Reader) -> BlockingTask<(Block, Reader)> {
-    in_pool(move || (reader.next_block(), reader))
+fn spawn_next_read(mut reader: CopyReader) -> BlockingTask<(VerifiedBlock, CopyReader)> {
+    spawn_counted(move || (reader.next_block(), reader))
 }
 
 /// Counts one blocking task, running or queued, until dropped.
-struct Busy;
+struct BlockingTaskGuard;
 
 /// The number of blocking tasks in this process.
-static BUSY: AtomicUsize = AtomicUsize::new(0);
+static BLOCKING_TASKS: AtomicUsize = AtomicUsize::new(0);
 
-impl Busy {
+impl BlockingTaskGuard {
     /// Also returns the number of other blocking tasks.
     fn begin() -> (Self, usize) {
-        (Self, BUSY.fetch_add(1, Ordering::Relaxed))
+        (Self, BLOCKING_TASKS.fetch_add(1, Ordering::Relaxed))
     }
 }
 
-impl Drop for Busy {
+impl Drop for BlockingTaskGuard {
     fn drop(&mut self) {
-        BUSY.fetch_sub(1, Ordering::Relaxed);
+        BLOCKING_TASKS.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-pub(super) fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> BlockingTask<T> {
-    let (busy, _) = Busy::begin();
+pub(super) fn spawn_counted<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> BlockingTask<T> {
+    let (busy, _) = BlockingTaskGuard::begin();
     task::spawn_blocking(move || {
         let _busy = busy;
         work()
@@ -158,7 +158,7 @@ pub(super) fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 /// # Errors
 /// If `work` panics, or the runtime is shutting down.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, IntakeError> {
-    joined(in_pool(work)).await
+    join_task(spawn_counted(work)).await
 }
 
 /// As [`blocking`], but on the current thread, which saves two thread wake-ups. The runtime's other tasks move to
@@ -169,11 +169,11 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 ///
 /// # Errors
 /// As [`blocking`].
-pub(super) async fn blocking_here<T: Send + 'static>(
+pub(super) async fn blocking_inline<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, IntakeError> {
-    let (_busy, others) = Busy::begin();
-    if others >= FEW_BUSY || Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+    let (_busy, others) = BlockingTaskGuard::begin();
+    if others >= MAX_BUSY_FOR_INLINE || Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return blocking(work).await;
     }
     block_in_place(|| catch_unwind(AssertUnwindSafe(work)))
@@ -182,24 +182,24 @@ pub(super) async fn blocking_here<T: Send + 'static>(
 
 /// Runs a blocking store call for a background task. On failure, logs the error with `task_name`, waits for `pause` and
 /// returns `None`.
-pub(super) async fn ask<T: Send + 'static>(
-    store: &Arc<Store>,
-    what: &str,
+pub(super) async fn query_store<T: Send + 'static>(
+    store: &Arc<BlobStore>,
+    task_name: &str,
     pause: Duration,
-    ask: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    query_store: impl FnOnce(&BlobStore) -> Result<T, BlobStoreError> + Send + 'static,
 ) -> Option<T> {
     let store = Arc::clone(store);
-    let error = match blocking(move || ask(&store)).await {
-        Ok(Ok(answer)) => return Some(answer),
+    let error = match blocking(move || query_store(&store)).await {
+        Ok(Ok(result)) => return Some(result),
         Ok(Err(error)) => error.to_string(),
         Err(error) => error.to_string(),
     };
-    tracing::error!(error, "{what} cannot read the store; retrying");
+    tracing::error!(error, "{task_name} cannot read the store; retrying");
     tokio::time::sleep(pause).await;
     None
 }
 
-pub(super) async fn joined<T: 'static>(task: BlockingTask<T>) -> Result<T, IntakeError> {
+pub(super) async fn join_task<T: 'static>(task: BlockingTask<T>) -> Result<T, IntakeError> {
     task.await.map_err(|error| IntakeError::Interrupted(error.to_string()))
 }
 
@@ -208,16 +208,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_that_hangs_holds_up_no_other_task_however_much_of_it_there_is() {
+    fn hung_blocking_work_never_stalls_the_runtime() {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        let runtime = runtime.worker_threads(1).max_blocking_threads(2 * FEW_BUSY).build().expect("a runtime");
+        let runtime =
+            runtime.worker_threads(1).max_blocking_threads(2 * MAX_BUSY_FOR_INLINE).build().expect("a runtime");
         let disk = Arc::new(std::sync::RwLock::new(()));
         let _hangs = disk.write().expect("no panic");
-        for _ in 0..4 * FEW_BUSY {
+        for _ in 0..4 * MAX_BUSY_FOR_INLINE {
             let (disk, (runs, has_run)) = (Arc::clone(&disk), std::sync::mpsc::channel());
             runtime.spawn(async move {
                 tokio::spawn(async move { runs.send(()) });
-                blocking_here(move || drop(disk.read())).await
+                blocking_inline(move || drop(disk.read())).await
             });
             has_run.recv_timeout(Duration::from_secs(60)).expect("the other task runs");
         }

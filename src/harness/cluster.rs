@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use reqwest::RequestBuilder;
-use ringmaster_client::Directory;
+use ringmaster_client::DirectoryClient;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::{JoinToken, SignedToken};
+use ringmaster_protocol::join::{JoinToken, SignedJoinToken};
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::setup::SetupCode;
-use ringmaster_trust::{CertificateAuthority, Credentials, Expected, Identity, Members};
+use ringmaster_trust::{CertificateAuthority, ExpectedPeer, MemberClients, MemberCredentials, MemberIdentity};
 use ringmaster_types::{ServerUuid, TokenId};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -21,10 +21,10 @@ use crate::setup::Setup;
 use crate::{DEADLINE, Port, Process, until};
 
 /// Longer than a node takes for any response without file data. Callers that poll simply retry.
-const ANSWER: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than transferring 1 GiB takes on a busy machine. It keeps tests from hanging forever.
-const TRANSFER: Duration = Duration::from_secs(1_200);
-const KEY: &str = "Idempotency-Key";
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1_200);
+const IDEMPOTENCY_KEY: &str = "Idempotency-Key";
 /// The bearer token of every metrics request. It is required only if the cluster listens beyond loopback.
 pub const METRICS_TOKEN: &str = "of-the-tests-0123456789";
 /// The one setting in which test clusters differ from the shipped defaults. The default `storage.reserve` is 5 % of the
@@ -75,7 +75,7 @@ impl Cluster {
         let (nodes, servers) = configure(dir.path(), setup, &ClusterSecret::parse(&secret).expect("it is one"));
         let http = ringmaster_trust::http()
             .redirect(reqwest::redirect::Policy::default())
-            .timeout(TRANSFER)
+            .timeout(TRANSFER_TIMEOUT)
             .build()
             .expect("an HTTP client");
         let admin = User { id: 0, token: String::new() };
@@ -100,7 +100,7 @@ impl Cluster {
         for node in self.nodes.iter().filter(|node| node.is_started()) {
             let url = format!("{}/readyz", node.url);
             until(&format!("{} is ready after {what}", node.name), async || {
-                self.http.get(&url).send().await.is_ok_and(|answer| answer.status().is_success())
+                self.http.get(&url).send().await.is_ok_and(|response| response.status().is_success())
             })
             .await;
         }
@@ -160,24 +160,25 @@ impl Cluster {
     }
 
     /// A client that trusts the cluster's CA and presents no certificate.
-    pub fn stranger(&self) -> reqwest::Client {
-        client_of(Credentials::new(self.authority().public(), SharedClock::system()))
+    pub fn unauthenticated_client(&self) -> reqwest::Client {
+        client_of(MemberCredentials::new(self.authority().public(), SharedClock::system()))
     }
 
     /// A client that calls directory nodes as this member, with a certificate from the cluster's CA.
-    pub fn member(&self, identity: Identity) -> reqwest::Client {
-        let credentials = Credentials::issued(&self.authority(), identity, &SharedClock::system());
+    pub fn member(&self, identity: MemberIdentity) -> reqwest::Client {
+        let credentials = MemberCredentials::issued(&self.authority(), identity, &SharedClock::system());
         client_of(credentials.expect("a certificate"))
     }
 
     /// A client that calls only the file server at index `at`, as this member.
-    pub fn to_server(&self, identity: Identity, at: usize) -> reqwest::Client {
-        let kept = fs::read(self.servers[at].data.join("server.json")).expect("it has an identity");
-        let kept: Value = serde_json::from_slice(&kept).expect("JSON");
-        let uuid = ServerUuid::parse(kept["uuid"].as_str().expect("a UUID")).expect("hexadecimal");
-        let credentials = Credentials::issued(&self.authority(), identity, &SharedClock::system());
-        let members = Members::new(credentials.expect("a certificate"), |client| client.timeout(TRANSFER));
-        members.member(Identity::FileServer(uuid)).expect("an HTTP client")
+    pub fn to_server(&self, identity: MemberIdentity, at: usize) -> reqwest::Client {
+        let stored = fs::read(self.servers[at].data.join("server.json")).expect("it has an identity");
+        let stored: Value = serde_json::from_slice(&stored).expect("JSON");
+        let uuid = ServerUuid::parse(stored["uuid"].as_str().expect("a UUID")).expect("hexadecimal");
+        let credentials = MemberCredentials::issued(&self.authority(), identity, &SharedClock::system());
+        let members =
+            MemberClients::new(credentials.expect("a certificate"), |client| client.timeout(TRANSFER_TIMEOUT));
+        members.member(MemberIdentity::FileServer(uuid)).expect("an HTTP client")
     }
 
     /// Writes a new join token for a file server, which joins as a new server if its disk is empty.
@@ -189,21 +190,21 @@ impl Cluster {
 
     /// A client that calls directory nodes with a file server's own certificate.
     pub fn as_server(&self, at: usize) -> reqwest::Client {
-        let kept = fs::read(self.servers[at].data.join("credentials.json")).expect("it has joined");
-        let kept: Value = serde_json::from_slice(&kept).expect("JSON");
+        let stored = fs::read(self.servers[at].data.join("credentials.json")).expect("it has joined");
+        let stored: Value = serde_json::from_slice(&stored).expect("JSON");
         let mut seed = [0; 32];
-        hex::decode_to_slice(kept["seed"].as_str().expect("a key"), &mut seed).expect("32 bytes");
-        let certificate = kept["given"]["certificate"].as_str().expect("a certificate");
+        hex::decode_to_slice(stored["seed"].as_str().expect("a key"), &mut seed).expect("32 bytes");
+        let certificate = stored["given"]["certificate"].as_str().expect("a certificate");
         let certificate = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, certificate).expect("base64");
-        let credentials = Credentials::new(self.authority().public(), SharedClock::system());
+        let credentials = MemberCredentials::new(self.authority().public(), SharedClock::system());
         credentials.show(certificate.into(), &seed).expect("a key for it");
         client_of(credentials)
     }
 
     /// An admin's client for all nodes, with the CLI's timeouts.
-    pub fn client(&self) -> Directory {
+    pub fn client(&self) -> DirectoryClient {
         let urls = self.nodes.iter().map(|node| node.url.parse().expect("a url")).collect();
-        Directory::new(urls, Some(self.admin.token.clone())).expect("a client")
+        DirectoryClient::new(urls, Some(self.admin.token.clone())).expect("a client")
     }
 
     /// Signs up and logs in.
@@ -213,7 +214,7 @@ impl Cluster {
             body["setup_code"] = json!(self.setup_code());
         }
         let sign_up = async |body: &Value, key: &str| {
-            self.insisted(0, |node| self.call(None, node, "/signup", body).header(KEY, key)).await
+            self.send_with_retry(0, |node| self.call(None, node, "/signup", body).header(IDEMPOTENCY_KEY, key)).await
         };
         let (mut status, mut account) = sign_up(&body, &key).await;
         // A restored cluster already has accounts, so it refuses the setup code.
@@ -233,7 +234,7 @@ impl Cluster {
     pub async fn log_in(&self, name: &str) -> User {
         let body = json!({"username": name, "password": PASSWORD});
         // A retry may open a second session, which is harmless.
-        let (status, login) = self.insisted(0, |node| self.call(None, node, "/login", &body)).await;
+        let (status, login) = self.send_with_retry(0, |node| self.call(None, node, "/login", &body)).await;
         assert_eq!(status, 200, "{name} logs in: {login}");
         let token = login["token"].as_str().expect("a token").to_owned();
         User { id: login["user_id"].as_u64().expect("an id"), token }
@@ -246,48 +247,50 @@ impl Cluster {
 
     pub async fn get_as(&self, user: &User, node: usize, call: &str) -> (u16, Value) {
         let request = self.http.get(format!("{}{call}", self.url(node))).bearer_auth(&user.token);
-        answer(request.timeout(ANSWER)).await
+        reply(request.timeout(RESPONSE_TIMEOUT)).await
     }
 
     /// `POST` of JSON as a user. Status 0 means that there was no response.
     pub async fn post(&self, user: &User, node: usize, call: &str, body: &Value) -> (u16, Value) {
-        answer(self.call(Some(user), node, call, body)).await
+        reply(self.call(Some(user), node, call, body)).await
     }
 
     /// Like [`Self::post`], but retries an unknown outcome at the next node, as the CLI does, so that an election does
     /// not fail the test.
-    pub async fn insist(&self, user: &User, node: usize, call: &str, body: &Value) -> (u16, Value) {
+    pub async fn post_with_retry(&self, user: &User, node: usize, call: &str, body: &Value) -> (u16, Value) {
         let key = fresh_key();
-        self.insisted(node, |node| self.call(Some(user), node, call, body).header(KEY, &key)).await
+        self.send_with_retry(node, |node| self.call(Some(user), node, call, body).header(IDEMPOTENCY_KEY, &key)).await
     }
 
     /// Like [`Self::put`] without headers, but retries like [`Self::post_with_retry`].
-    pub async fn insist_put(&self, user: &User, node: usize, call: &str, bytes: &[u8]) -> (u16, Value) {
+    pub async fn put_with_retry(&self, user: &User, node: usize, call: &str, bytes: &[u8]) -> (u16, Value) {
         let key = fresh_key();
-        self.insisted(node, |node| self.upload(user, node, call, bytes.to_vec()).header(KEY, &key).timeout(DEADLINE))
-            .await
+        self.send_with_retry(node, |node| {
+            self.upload(user, node, call, bytes.to_vec()).header(IDEMPOTENCY_KEY, &key).timeout(DEADLINE)
+        })
+        .await
     }
 
-    async fn insisted(&self, node: usize, request: impl Fn(usize) -> RequestBuilder) -> (u16, Value) {
-        let (begun, mut at) = (Instant::now(), node);
+    async fn send_with_retry(&self, node: usize, request: impl Fn(usize) -> RequestBuilder) -> (u16, Value) {
+        let (started, mut at) = (Instant::now(), node);
         loop {
             if self.nodes[at].is_started() {
-                let (status, said) = answer(request(at)).await;
+                let (status, body) = reply(request(at)).await;
                 // Password hashing queues for the CPU, which other tests may be using.
-                let is_busy = status == 429 && said["detail"].to_string().contains("logins at once");
+                let is_busy = status == 429 && body["detail"].to_string().contains("logins at once");
                 if !is_busy && !matches!(status, 0 | 503 | 504) {
-                    return (status, said);
+                    return (status, body);
                 }
-                eprintln!("node {} answered {status} {said}", at + 1);
+                eprintln!("node {} answered {status} {body}", at + 1);
             }
-            assert!(begun.elapsed() < DEADLINE, "not in {DEADLINE:?}: a request has an outcome");
+            assert!(started.elapsed() < DEADLINE, "not in {DEADLINE:?}: a request has an outcome");
             tokio::time::sleep(Duration::from_millis(25)).await;
             at = (at + 1) % self.nodes.len();
         }
     }
 
     fn call(&self, user: Option<&User>, node: usize, call: &str, body: &Value) -> RequestBuilder {
-        let request = self.http.post(format!("{}{call}", self.url(node))).json(body).timeout(ANSWER);
+        let request = self.http.post(format!("{}{call}", self.url(node))).json(body).timeout(RESPONSE_TIMEOUT);
         match user {
             Some(user) => request.bearer_auth(&user.token),
             None => request,
@@ -304,7 +307,7 @@ impl Cluster {
         headers: &[(&str, &str)],
     ) -> (u16, Value) {
         let request = self.upload(user, node, call, bytes);
-        answer(headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))).await
+        reply(headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))).await
     }
 
     fn upload(&self, user: &User, node: usize, call: &str, bytes: impl Into<reqwest::Body>) -> RequestBuilder {
@@ -314,12 +317,12 @@ impl Cluster {
     /// The bytes of a file, or the error status.
     pub async fn read(&self, user: &User, node: usize, path: &str) -> Result<Vec<u8>, u16> {
         let call = format!("{}/read?path={path}", self.url(node));
-        let answer = self.http.get(call).bearer_auth(&user.token).send().await.map_err(|_| 0_u16)?;
-        let status = answer.status().as_u16();
+        let response = self.http.get(call).bearer_auth(&user.token).send().await.map_err(|_| 0_u16)?;
+        let status = response.status().as_u16();
         if status != 200 {
             return Err(status);
         }
-        Ok(answer.bytes().await.map_err(|_| 0_u16)?.to_vec())
+        Ok(response.bytes().await.map_err(|_| 0_u16)?.to_vec())
     }
 
     /// The Prometheus metrics of a process.
@@ -329,8 +332,11 @@ impl Cluster {
 
     /// Returns `None` if the request fails, such as while the process is down.
     pub async fn try_metrics(&self, process: &Process) -> Option<String> {
-        let request =
-            self.http.get(format!("{}/metrics", process.metrics())).bearer_auth(METRICS_TOKEN).timeout(ANSWER);
+        let request = self
+            .http
+            .get(format!("{}/metrics", process.metrics()))
+            .bearer_auth(METRICS_TOKEN)
+            .timeout(RESPONSE_TIMEOUT);
         request.send().await.ok()?.error_for_status().ok()?.text().await.ok()
     }
 
@@ -419,12 +425,14 @@ fn configure(dir: &Path, setup: &Setup, secret: &ClusterSecret) -> (Vec<Process>
     (nodes, servers)
 }
 
-fn client_of(credentials: Credentials) -> reqwest::Client {
-    Members::new(credentials, |client| client.timeout(TRANSFER)).of(Expected::AnyDirectory).expect("an HTTP client")
+fn client_of(credentials: MemberCredentials) -> reqwest::Client {
+    MemberClients::new(credentials, |client| client.timeout(TRANSFER_TIMEOUT))
+        .of(ExpectedPeer::AnyDirectory)
+        .expect("an HTTP client")
 }
 
 /// A join token for one file server, valid for an hour.
-pub fn join_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> SignedToken {
+pub fn join_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> SignedJoinToken {
     let clock = SharedClock::system();
     let authority = CertificateAuthority::new(secret).expect("an authority").public();
     let ends_ms = clock.wall_ms() + 3_600_000;
@@ -432,9 +440,9 @@ pub fn join_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> Signe
 }
 
 /// Sends a request and returns the status and JSON body. Status 0 means that there was no response.
-async fn answer(request: RequestBuilder) -> (u16, Value) {
+async fn reply(request: RequestBuilder) -> (u16, Value) {
     match request.send().await {
-        Ok(answer) => (answer.status().as_u16(), answer.json().await.unwrap_or(Value::Null)),
+        Ok(reply) => (reply.status().as_u16(), reply.json().await.unwrap_or(Value::Null)),
         Err(_) => (0, Value::Null),
     }
 }

@@ -1,5 +1,5 @@
-//! The shared harness of tests and benchmarks: clusters of real `ringmaster` processes, network partitions, and stand-ins
-//! for the peers of one component.
+//! The shared harness of tests and benchmarks: clusters of real `ringmaster` processes, network partitions, and
+//! stand-ins for the peers of one component.
 //!
 //! The harness depends on no server crate. It reads stored files with its own parsers, so that a format change cannot
 //! pass unnoticed. Start with [`Cluster`].
@@ -9,13 +9,13 @@
 
 mod bytes;
 mod cluster;
-pub mod crowd;
-pub mod dice;
+pub mod connection_flood;
 pub mod identity_provider;
-pub mod islands;
+pub mod namespaces;
 mod packed;
 mod process;
 pub mod replicas;
+pub mod rng;
 pub mod scripted;
 mod serve;
 mod setup;

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use super::{files_below, sha256, trailer};
 
-const HEAD: usize = 92;
+const HEADER_BYTES: usize = 92;
 
 /// A packed copy and its position in a segment file.
-pub struct Packed {
+pub struct ScannedPackCopy {
     pub file: PathBuf,
     pub content: Range<usize>,
     pub bytes: Vec<u8>,
@@ -19,27 +19,30 @@ pub struct Packed {
 }
 
 /// The copies that are stored and not deleted, by the id of their blob.
-pub fn packed_below(data_dir: &Path) -> BTreeMap<String, Packed> {
+pub fn packed_below(data_dir: &Path) -> BTreeMap<String, ScannedPackCopy> {
     let mut segments = files_below(&data_dir.join("packs"));
     segments.retain(|file| file.parent().is_some_and(|dir| !dir.ends_with("index")));
     segments.sort();
-    let mut copies: BTreeMap<String, Packed> = BTreeMap::new();
+    let mut copies: BTreeMap<String, ScannedPackCopy> = BTreeMap::new();
     for file in segments {
         // A segment that was removed meanwhile counts as empty.
         let segment = fs::read(&file).unwrap_or_default();
         let mut at = 0;
-        while segment.get(at..at + 4) == Some(b"RMpk") && at + HEAD <= segment.len() {
+        while segment.get(at..at + 4) == Some(b"RMpk") && at + HEADER_BYTES <= segment.len() {
             let number = |from| u32::from_be_bytes(segment[at + from..at + from + 4].try_into().expect("four bytes"));
-            let (kind, content) = (number(4), at + HEAD..at + HEAD + number(8) as usize);
+            let (kind, content) = (number(4), at + HEADER_BYTES..at + HEADER_BYTES + number(8) as usize);
             let blob_id = hex::encode(&segment[at + 12..at + 28]);
             let copy_id: [u8; 16] = segment[at + 28..at + 44].try_into().expect("sixteen bytes");
             let Some(bytes) = segment.get(content.clone()) else { break };
             at = content.end;
-            let same = copies.get(&blob_id).is_none_or(|there| there.copy_id == copy_id);
+            let same = copies.get(&blob_id).is_none_or(|existing| existing.copy_id == copy_id);
             match kind {
                 3 if same => _ = copies.remove(&blob_id),
                 1 | 2 if same || kind == 1 => {
-                    _ = copies.insert(blob_id, Packed { file: file.clone(), content, bytes: bytes.to_vec(), copy_id });
+                    _ = copies.insert(
+                        blob_id,
+                        ScannedPackCopy { file: file.clone(), content, bytes: bytes.to_vec(), copy_id },
+                    );
                 }
                 _ => {}
             }

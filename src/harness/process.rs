@@ -70,8 +70,8 @@ impl Process {
         let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
         // Each of these programs replaces itself with the next one, so the process id is that of the binary.
         let mut words: Vec<OsString> = self.launcher.iter().map(OsString::from).collect();
-        if let Some(most) = self.descriptors {
-            words.extend(["prlimit", &format!("--nofile={most}:{most}")].map(OsString::from));
+        if let Some(limit) = self.descriptors {
+            words.extend(["prlimit", &format!("--nofile={limit}:{limit}")].map(OsString::from));
         }
         if let Some(namespace) = &self.namespace {
             words.extend(["ip", "netns", "exec", namespace].map(OsString::from));
@@ -99,8 +99,8 @@ impl Process {
     pub fn metrics(&self) -> String {
         let at = self.ports.last().expect("each process has a port for them").address();
         let (own, port) = at.rsplit_once(':').expect("a port");
-        let called = self.url.split_once("://").and_then(|(_, called)| called.rsplit_once(':'));
-        format!("http://{}:{port}", called.map_or(own, |(host, _)| host))
+        let host_port = self.url.split_once("://").and_then(|(_, host_port)| host_port.rsplit_once(':'));
+        format!("http://{}:{port}", host_port.map_or(own, |(host, _)| host))
     }
 
     /// The contents of a file server's `server.json`.
@@ -204,12 +204,12 @@ impl Port {
     }
 
     /// Reserves the ports at the given offsets from a common base port.
-    pub fn take_all(above: &[u16]) -> Vec<Self> {
+    pub fn take_all(offsets: &[u16]) -> Vec<Self> {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let start = (std::process::id() as u16).wrapping_mul(37);
         for _ in 0..Self::COUNT {
             let first = Self::FIRST + start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % Self::COUNT;
-            if let Some(ports) = above.iter().map(|above| Self::lock(first + above)).collect() {
+            if let Some(ports) = offsets.iter().map(|offsets| Self::lock(first + offsets)).collect() {
                 return ports;
             }
         }

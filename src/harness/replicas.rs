@@ -9,13 +9,13 @@ use crate::{Cluster, User, until};
 
 /// One file as the directory lists it.
 #[derive(Clone, Debug)]
-pub struct Listed {
+pub struct FileReplicas {
     pub path: String,
     pub sha256: String,
     /// The servers with a valid copy.
     pub counted: Vec<u64>,
     /// All servers in the file's record.
-    pub named: Vec<u64>,
+    pub recorded: Vec<u64>,
 }
 
 impl Cluster {
@@ -34,7 +34,7 @@ impl Cluster {
     }
 
     /// Every file of a user, with its copies as a running node reports them.
-    pub async fn listed(&self, user: &User) -> Vec<Listed> {
+    pub async fn listed(&self, user: &User) -> Vec<FileReplicas> {
         let at = (0..self.nodes.len()).find(|at| self.nodes[*at].is_started()).expect("a node runs");
         let (mut listed, mut cursor) = (Vec::new(), String::new());
         loop {
@@ -52,10 +52,10 @@ impl Cluster {
     }
 
     /// Turns off versions and the trash, so that the disks keep only the current contents of files.
-    pub async fn keep_nothing(&self) {
+    pub async fn disable_retention(&self) {
         let policy = serde_json::json!({"versions_keep": 0, "trash_ms": 0});
-        let (status, answer) = self.post(&self.admin, 0, "/admin/policy", &policy).await;
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = self.post(&self.admin, 0, "/admin/policy", &policy).await;
+        assert_eq!(status, 200, "{response}");
     }
 
     /// The total size of a user's files, counting one copy of each.
@@ -76,26 +76,28 @@ impl Cluster {
 
     /// Waits until each of the user's files has `copies` valid copies on running servers, and their bytes are on those
     /// servers' disks.
-    pub async fn wait_whole(&self, user: &User, copies: usize) {
+    pub async fn wait_fully_replicated(&self, user: &User, copies: usize) {
         let mut last = String::new();
-        until(&format!("every file has {copies} copies"), async || match self.first_lack(user, copies).await {
-            None => true,
-            Some(lack) => {
-                if lack != last {
-                    eprintln!("not whole yet: {lack}");
-                    last = lack;
+        until(&format!("every file has {copies} copies"), async || {
+            match self.replication_problem(user, copies).await {
+                None => true,
+                Some(problem) => {
+                    if problem != last {
+                        eprintln!("not whole yet: {problem}");
+                        last = problem;
+                    }
+                    false
                 }
-                false
             }
         })
         .await;
     }
 
     /// Describes the first file that does not have exactly `copies` copies, if any.
-    pub async fn first_lack(&self, user: &User, copies: usize) -> Option<String> {
+    pub async fn replication_problem(&self, user: &User, copies: usize) -> Option<String> {
         let positions = self.positions().await;
         let listed = self.listed(user).await;
-        let bad = |file: &&Listed| file.counted.len() != copies || file.named != file.counted;
+        let bad = |file: &&FileReplicas| file.counted.len() != copies || file.recorded != file.counted;
         if let Some(file) = listed.iter().find(bad) {
             let lacking = listed.iter().filter(bad).count();
             return Some(format!("{lacking} of {} files, the first is {file:?}", listed.len()));
@@ -105,14 +107,14 @@ impl Cluster {
             on_disks.entry(digest).or_default().push(at);
         }
         for file in listed {
-            let there = on_disks.get(&file.sha256).cloned().unwrap_or_default();
+            let holders = on_disks.get(&file.sha256).cloned().unwrap_or_default();
             for server in &file.counted {
                 let Some(at) = positions.get(server) else { return Some(format!("{file:?}: no server {server}")) };
                 if !self.servers[*at].is_started() {
                     return Some(format!("{file:?}: server {server} does not run"));
                 }
-                if !there.contains(at) {
-                    return Some(format!("{file:?}: not on the disk of server {server}, but on {there:?}"));
+                if !holders.contains(at) {
+                    return Some(format!("{file:?}: not on the disk of server {server}, but on {holders:?}"));
                 }
             }
         }
@@ -127,7 +129,7 @@ impl Cluster {
             let positions = self.positions().await;
             let mut wanted: BTreeMap<(usize, String), usize> = BTreeMap::new();
             for file in &files {
-                for server in &file.named {
+                for server in &file.recorded {
                     if let Some(at) = positions.get(server) {
                         *wanted.entry((*at, file.sha256.clone())).or_default() += 1;
                     }
@@ -183,13 +185,13 @@ impl Cluster {
     }
 }
 
-fn from_stat(stat: &Value) -> Listed {
+fn from_stat(stat: &Value) -> FileReplicas {
     let replicas = stat["replicas"].as_array().cloned().unwrap_or_default();
     let id = |replica: &Value| replica["server_id"].as_u64().expect("an id");
-    Listed {
+    FileReplicas {
         path: stat["path"].as_str().expect("a path").to_owned(),
         sha256: stat["sha256"].as_str().expect("a digest").to_owned(),
         counted: replicas.iter().filter(|replica| replica["counts"] == true).map(id).collect(),
-        named: replicas.iter().map(id).collect(),
+        recorded: replicas.iter().map(id).collect(),
     }
 }

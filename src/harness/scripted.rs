@@ -15,7 +15,7 @@ use http_body_util::BodyExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use ringmaster_protocol::node_proof::{CHALLENGE, CLUSTER_KEY, NODE_PROOF, Statement};
+use ringmaster_protocol::node_proof::{CHALLENGE, CLUSTER_KEY, NODE_PROOF, NodeProofStatement};
 use ringmaster_protocol::problem::{Code, Problem};
 use ringmaster_protocol::signature::SigningKey;
 use serde_json::json;
@@ -25,14 +25,14 @@ use url::Url;
 
 /// A request as it arrived.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct RecordedRequest {
     pub method: Method,
     pub uri: Uri,
     pub headers: HeaderMap,
     pub body: Bytes,
 }
 
-impl Seen {
+impl RecordedRequest {
     pub fn path(&self) -> &str {
         self.uri.path()
     }
@@ -47,18 +47,18 @@ impl Seen {
 }
 
 /// The node's reaction to a request.
-pub enum Play {
-    Answer(Response<Body>),
+pub enum ScriptedAction {
+    Respond(Response<Body>),
     /// Closes the connection without a response.
     HangUp,
     /// Keeps the connection open and never responds.
     Hang,
 }
 
-impl Play {
+impl ScriptedAction {
     pub fn json(status: u16, body: &serde_json::Value) -> Self {
         let body = Body::from(body.to_string());
-        Self::Answer(Response::builder().status(status).header("content-type", "application/json").body(body).unwrap())
+        Self::Respond(Response::builder().status(status).header("content-type", "application/json").body(body).unwrap())
     }
 
     pub fn problem(code: Code) -> Self {
@@ -71,7 +71,7 @@ impl Play {
         if let Some(seconds) = retry_after {
             builder = builder.header("retry-after", seconds);
         }
-        Self::Answer(builder.body(Body::from(serde_json::to_vec(&problem).unwrap())).unwrap())
+        Self::Respond(builder.body(Body::from(serde_json::to_vec(&problem).unwrap())).unwrap())
     }
 
     /// Headers, some bytes, and then a broken connection.
@@ -97,50 +97,50 @@ impl Play {
         for (name, value) in headers {
             builder = builder.header(*name, value);
         }
-        Self::Answer(builder.body(body.into()).unwrap())
+        Self::Respond(builder.body(body.into()).unwrap())
     }
 }
 
-type Script = dyn Fn(usize, &Seen) -> Play + Send + Sync;
+type Script = dyn Fn(usize, &RecordedRequest) -> ScriptedAction + Send + Sync;
 
 /// A scripted node on a port of its own. It stops when it is dropped.
-pub struct Node {
+pub struct ScriptedNode {
     pub url: Url,
-    state: Arc<State>,
+    state: Arc<ScriptedNodeState>,
     task: JoinHandle<()>,
 }
 
-struct State {
+struct ScriptedNodeState {
     script: Box<Script>,
     /// The number of body bytes to read before calling the script; `None` reads the whole body.
-    read_at_most: Option<usize>,
-    seen: Mutex<Vec<Seen>>,
+    read_limit: Option<usize>,
+    seen: Mutex<Vec<RecordedRequest>>,
     cluster: Mutex<Option<serde_json::Value>>,
     /// The delay of each response.
-    way: Mutex<Duration>,
+    latency: Mutex<Duration>,
     /// The seed of the cluster's key, and the URL that the node signs as its own.
     identity: Mutex<(u8, Url)>,
     tokens: AtomicUsize,
 }
 
-impl Node {
+impl ScriptedNode {
     /// `script` gets the number of the request (from 0; `/cluster` does not count) and the request.
-    pub async fn start(script: impl Fn(usize, &Seen) -> Play + Send + Sync + 'static) -> Self {
+    pub async fn start(script: impl Fn(usize, &RecordedRequest) -> ScriptedAction + Send + Sync + 'static) -> Self {
         Self::start_reading(None, script).await
     }
 
     pub async fn start_reading(
-        read_at_most: Option<usize>,
-        script: impl Fn(usize, &Seen) -> Play + Send + Sync + 'static,
+        read_limit: Option<usize>,
+        script: impl Fn(usize, &RecordedRequest) -> ScriptedAction + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url: Url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a url");
-        let state = Arc::new(State {
+        let state = Arc::new(ScriptedNodeState {
             script: Box::new(script),
-            read_at_most,
+            read_limit,
             seen: Mutex::default(),
             cluster: Mutex::default(),
-            way: Mutex::default(),
+            latency: Mutex::default(),
             identity: Mutex::new((0, url.clone())),
             tokens: AtomicUsize::new(0),
         });
@@ -149,7 +149,7 @@ impl Node {
     }
 
     /// The requests received so far, except for `/cluster` and `/healthz`.
-    pub fn seen(&self) -> Vec<Seen> {
+    pub fn seen(&self) -> Vec<RecordedRequest> {
         self.state.seen.lock().unwrap().clone()
     }
 
@@ -159,22 +159,22 @@ impl Node {
     }
 
     /// Switches to the key of another cluster with the same id. All nodes start with the key 0.
-    pub fn has_key(&self, seed: u8) {
+    pub fn set_key(&self, seed: u8) {
         self.state.identity.lock().unwrap().0 = seed;
     }
 
     /// Makes the node respond to challenges with the proof of the node at `url`, as a relay would.
-    pub fn proves_as(&self, url: &Url) {
+    pub fn set_proof_url(&self, url: &Url) {
         self.state.identity.lock().unwrap().1 = url.clone();
     }
 
     /// Delays all later responses, on every path.
-    pub fn is_far_away(&self, way: Duration) {
-        *self.state.way.lock().unwrap() = way;
+    pub fn set_latency(&self, latency: Duration) {
+        *self.state.latency.lock().unwrap() = latency;
     }
 
     /// From now on `/cluster` names `leader` among `nodes`; the first is this node.
-    pub fn knows(&self, nodes: &[(u64, &Url)], leader: Option<u64>) {
+    pub fn set_cluster(&self, nodes: &[(u64, &Url)], leader: Option<u64>) {
         let infos: Vec<_> = nodes
             .iter()
             .map(|(node_id, url)| {
@@ -191,17 +191,17 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for ScriptedNode {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-async fn serve(listener: TcpListener, state: Arc<State>) {
+async fn serve(listener: TcpListener, state: Arc<ScriptedNodeState>) {
     let mut connections = tokio::task::JoinSet::new();
     while let Ok((socket, _)) = listener.accept().await {
         let state = state.clone();
-        let service = service_fn(move |request| answer(request, state.clone()));
+        let service = service_fn(move |request| respond(request, state.clone()));
         connections.spawn(async move {
             // Connection errors are expected, because scripts cause them.
             let _ = http1::Builder::new().serve_connection(TokioIo::new(socket), service).await;
@@ -209,17 +209,21 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
     }
 }
 
-async fn answer(request: Request<hyper::body::Incoming>, state: Arc<State>) -> Result<Response<Body>, io::Error> {
+async fn respond(
+    request: Request<hyper::body::Incoming>,
+    state: Arc<ScriptedNodeState>,
+) -> Result<Response<Body>, io::Error> {
     let (parts, mut incoming) = request.into_parts();
-    let way = *state.way.lock().unwrap();
-    tokio::time::sleep(way).await;
+    let latency = *state.latency.lock().unwrap();
+    tokio::time::sleep(latency).await;
     state.tokens.fetch_add(usize::from(parts.headers.contains_key("authorization")), Ordering::Relaxed);
     let (seed, own_url) = state.identity.lock().unwrap().clone();
     let key = || SigningKey::from_seed(&[seed; 32]);
     if parts.uri.path() == "/cluster" {
         let cluster = state.cluster.lock().unwrap().clone();
-        let play = cluster.map_or_else(|| Play::problem(Code::NoLeader), |cluster| Play::json(200, &cluster));
-        let Play::Answer(mut response) = play else { unreachable!("it answers") };
+        let action = cluster
+            .map_or_else(|| ScriptedAction::problem(Code::NoLeader), |cluster| ScriptedAction::json(200, &cluster));
+        let ScriptedAction::Respond(mut response) = action else { unreachable!("it answers") };
         response.headers_mut().insert(CLUSTER_KEY, key().public().to_string().parse().unwrap());
         return Ok(response);
     }
@@ -228,31 +232,31 @@ async fn answer(request: Request<hyper::body::Incoming>, state: Arc<State>) -> R
         let mut response = Response::new(Body::from("ok"));
         if let Some(challenge) = parts.headers.get(CHALLENGE) {
             let (origin, challenge) = (own_url.origin().ascii_serialization(), challenge.to_str().unwrap());
-            let proof = Statement { cluster_id: "0", origin: &origin, challenge }.sign(&key());
+            let proof = NodeProofStatement { cluster_id: "0", origin: &origin, challenge }.sign(&key());
             response.headers_mut().insert(NODE_PROOF, proof.parse().unwrap());
         }
         return Ok(response);
     }
     let mut body = Vec::new();
-    while state.read_at_most.is_none_or(|most| body.len() < most) {
+    while state.read_limit.is_none_or(|limit| body.len() < limit) {
         let Some(Ok(frame)) = incoming.frame().await else { break };
         body.extend_from_slice(&frame.into_data().unwrap_or_default());
     }
-    let seen = Seen { method: parts.method, uri: parts.uri, headers: parts.headers, body: body.into() };
+    let seen = RecordedRequest { method: parts.method, uri: parts.uri, headers: parts.headers, body: body.into() };
     let number = {
         let mut all = state.seen.lock().unwrap();
         all.push(seen.clone());
         all.len() - 1
     };
     match (state.script)(number, &seen) {
-        Play::Answer(response) => Ok(response),
-        Play::HangUp => Err(io::Error::other("scripted")),
-        Play::Hang => std::future::pending().await,
+        ScriptedAction::Respond(response) => Ok(response),
+        ScriptedAction::HangUp => Err(io::Error::other("scripted")),
+        ScriptedAction::Hang => std::future::pending().await,
     }
 }
 
 /// The URL of a port without a listener.
-pub async fn nobody() -> Url {
+pub async fn closed_port_url() -> Url {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a url")
 }
@@ -266,6 +270,6 @@ pub fn stat(path: &str, file_id: u64, content: &[u8]) -> serde_json::Value {
     })
 }
 
-pub fn made() -> Play {
-    Play::json(201, &stat("/d", 9, b""))
+pub fn mkdir_response() -> ScriptedAction {
+    ScriptedAction::json(201, &stat("/d", 9, b""))
 }

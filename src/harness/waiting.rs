@@ -5,14 +5,14 @@ use std::time::Duration;
 use super::DEADLINE;
 
 /// Waits until a condition holds.
-pub async fn until(what: &str, holds: impl AsyncFnMut() -> bool) {
-    within(DEADLINE, what, holds).await;
+pub async fn until(what: &str, condition: impl AsyncFnMut() -> bool) {
+    within(DEADLINE, what, condition).await;
 }
 
 /// Waits until a condition holds. Panics after `limit`, even if a check hangs.
-pub async fn within(limit: Duration, what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub async fn within(limit: Duration, what: &str, mut condition: impl AsyncFnMut() -> bool) {
     let waited = tokio::time::timeout(limit, async {
-        while !holds().await {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(25)).await;
         }
     });

@@ -1,14 +1,14 @@
 //! The text of a failure: the response that fits no order, and how far the search came.
 
-use super::operation::{Operation, Path};
-use super::search::DeadEnd;
-use super::tree::{Id, Item};
+use super::operation::{ModelPath, RecordedOperation};
+use super::search::SearchDeadEnd;
+use super::tree::{ModelItem, ModelItemId};
 
 /// How many operations of the linearizable prefix are shown.
 const SHOWN: usize = 25;
 
-pub(super) fn explain(operations: &[&Operation], dead_end: &DeadEnd) -> String {
-    let DeadEnd { order, state, due, concurrent } = dead_end;
+pub(super) fn explain(operations: &[&RecordedOperation], dead_end: &SearchDeadEnd) -> String {
+    let SearchDeadEnd { order, state, due, concurrent } = dead_end;
     let listed = |indices: &[usize]| indices.iter().map(|it| format!("  {}", operations[*it])).collect::<Vec<_>>();
     let mut lines = vec![format!("no order of the operations explains {}", operations[*due])];
     lines.push(format!("the longest linearizable prefix has {} operations, and ends with:", order.len()));
@@ -28,9 +28,9 @@ pub(super) fn explain(operations: &[&Operation], dead_end: &DeadEnd) -> String {
     lines.join("\n")
 }
 
-fn describe(path: Path, item: &Item) -> String {
+fn describe(path: ModelPath, item: &ModelItem) -> String {
     let mut words = vec![path.to_string()];
-    if let Id::Seen(id) = item.id {
+    if let ModelItemId::Seen(id) = item.id {
         words.push(format!("id {id}"));
     }
     words.extend(item.versions.iter().map(|it| format!("v{} {:?}", it.number, it.content)));

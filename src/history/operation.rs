@@ -12,14 +12,14 @@ pub const FILES: [&str; 4] = ["a", "b", "c", "z"];
 
 /// The base folder, a folder in it, or a file in either. A name determines the kind of its item.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Path {
+pub struct ModelPath {
     /// An index into [`FOLDERS`].
     pub folder: Option<u8>,
     /// An index into [`FILES`].
     pub file: Option<u8>,
 }
 
-impl Path {
+impl ModelPath {
     pub const BASE: Self = Self { folder: None, file: None };
 
     pub fn parse(text: &str) -> Option<Self> {
@@ -48,17 +48,17 @@ impl Path {
     }
 
     /// This path and its ancestors, the nearest first.
-    pub fn upwards(self) -> impl Iterator<Item = Self> {
+    pub fn ancestors(self) -> impl Iterator<Item = Self> {
         std::iter::successors(Some(self), |path| path.parent())
     }
 
     /// Whether `other` is this path or below it.
     pub fn contains(self, other: Self) -> bool {
-        other.upwards().any(|path| path == self)
+        other.ancestors().any(|path| path == self)
     }
 }
 
-impl Display for Path {
+impl Display for ModelPath {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(BASE)?;
         let names = [self.folder.map(|it| FOLDERS[usize::from(it)]), self.file.map(|it| FILES[usize::from(it)])];
@@ -66,7 +66,7 @@ impl Display for Path {
     }
 }
 
-impl Debug for Path {
+impl Debug for ModelPath {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         Display::fmt(self, f)
     }
@@ -99,12 +99,12 @@ numbers! {
 
 /// One version of one file.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct ETag {
+pub struct ModelETag {
     pub id: u64,
     pub version: u64,
 }
 
-impl Debug for ETag {
+impl Debug for ModelETag {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "\"{}-{}\"", self.id, self.version)
     }
@@ -112,19 +112,19 @@ impl Debug for ETag {
 
 /// The item that a change applies to, with the request's `If-Match` and `Lock-Token`.
 #[derive(Clone, Copy)]
-pub struct Target {
-    pub path: Path,
-    pub if_match: Option<ETag>,
+pub struct ModelTarget {
+    pub path: ModelPath,
+    pub if_match: Option<ModelETag>,
     pub token: Option<Token>,
 }
 
-impl From<Path> for Target {
-    fn from(path: Path) -> Self {
+impl From<ModelPath> for ModelTarget {
+    fn from(path: ModelPath) -> Self {
         Self { path, if_match: None, token: None }
     }
 }
 
-impl Debug for Target {
+impl Debug for ModelTarget {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.path)?;
         self.if_match.iter().try_for_each(|etag| write!(f, " if {etag:?}"))?;
@@ -133,63 +133,63 @@ impl Debug for Target {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
+pub enum ModelWriteMode {
     Create,
     Update,
     CreateOrUpdate,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Permission {
+pub enum ModelPermission {
     Read,
     Write,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub enum Call {
+pub enum ModelCall {
     /// A write, an update, or the commit of an upload.
-    Write(Target, Mode, Content),
+    Write(ModelTarget, ModelWriteMode, Content),
     /// Is refused like the write, but changes no file.
-    BeginUpload(Target, Mode),
+    BeginUpload(ModelTarget, ModelWriteMode),
     /// The current version, or the given one.
-    Read(Path, Option<u64>),
-    Stat(Path),
-    List(Path),
-    MakeFolder(Path),
+    Read(ModelPath, Option<u64>),
+    Stat(ModelPath),
+    List(ModelPath),
+    MakeFolder(ModelPath),
     Move {
-        from: Target,
-        to: Path,
+        from: ModelTarget,
+        to: ModelPath,
     },
     Copy {
-        from: Target,
-        to: Path,
+        from: ModelTarget,
+        to: ModelPath,
         replace: bool,
     },
     Delete {
-        target: Target,
+        target: ModelTarget,
         recursive: bool,
         permanently: bool,
     },
-    ListVersions(Path),
-    RestoreVersion(Target, u64),
+    ListVersions(ModelPath),
+    RestoreVersion(ModelTarget, u64),
     ListTrash,
     RestoreTrashed {
         id: u64,
-        to: Option<Path>,
+        to: Option<ModelPath>,
     },
     /// One item, or all.
     EmptyTrash(Option<u64>),
     Lock {
-        path: Path,
+        path: ModelPath,
         token: Token,
         ttl: Duration,
         deep: bool,
     },
     Renew(Token, Duration),
     Unlock(Token),
-    BreakLock(Path),
-    Share(Path, User, Permission),
-    Unshare(Path, User),
+    BreakLock(ModelPath),
+    Share(ModelPath, User, ModelPermission),
+    Unshare(ModelPath, User),
     /// Ends the operation's session.
     LogOut,
     /// Not a request: the state to which `RollBack` returns.
@@ -199,17 +199,17 @@ pub enum Call {
     RaiseFloor(u64),
 }
 
-impl Call {
+impl ModelCall {
     pub const fn is_change(&self) -> bool {
-        use Call::*;
+        use ModelCall::*;
         !matches!(self, BeginUpload(..) | Read(..) | Stat(_) | List(_) | ListVersions(_) | ListTrash)
     }
 }
 
 /// An item as a response describes it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Seen {
-    pub path: Path,
+pub struct ObservedItem {
+    pub path: ModelPath,
     pub id: u64,
     /// `None` for a folder.
     pub version: Option<(u64, Content)>,
@@ -219,7 +219,7 @@ pub struct Seen {
     pub fence: Option<u64>,
 }
 
-impl Debug for Seen {
+impl Debug for ObservedItem {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{} id {}", self.path, self.id)?;
         self.version.iter().try_for_each(|(version, content)| write!(f, " v{version} {content:?}"))?;
@@ -229,24 +229,24 @@ impl Debug for Seen {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub enum ModelReply {
     Done,
-    Item(Seen),
+    Item(ObservedItem),
     /// The current content, from a protocol that reports neither the file id nor the version.
     Content(Content),
     /// In the order of their paths.
-    Items(Vec<Seen>),
+    Items(Vec<ObservedItem>),
     /// The newest first.
     Versions(Vec<(u64, Content)>),
     /// Ids and former paths.
-    Trash(Vec<(u64, Path)>),
+    Trash(Vec<(u64, ModelPath)>),
     Emptied(u64),
     Fence(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    Success(Reply),
+pub enum CallOutcome {
+    Success(ModelReply),
     /// Refused because of the state of the tree.
     Refused(Code),
     /// Nothing was changed, for a reason that says nothing about the tree.
@@ -257,37 +257,37 @@ pub enum Outcome {
 
 /// A point in time since the run began. `order` distinguishes events with the same `time`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Moment {
+pub struct EventTime {
     pub time: Duration,
     pub order: u32,
 }
 
 /// One request, or all attempts with one idempotency key.
 #[derive(Clone, Debug)]
-pub struct Operation {
+pub struct RecordedOperation {
     pub client: u32,
     pub user: User,
     /// `None` for a session that lasts the whole run.
     pub session: Option<Session>,
-    pub call: Call,
-    pub invoked: Moment,
+    pub call: ModelCall,
+    pub invoked: EventTime,
     /// For an unknown outcome, when the client stopped trying.
-    pub returned: Moment,
-    pub outcome: Outcome,
+    pub returned: EventTime,
+    pub outcome: CallOutcome,
 }
 
-impl Operation {
+impl RecordedOperation {
     /// Whether it may have changed the tree, or reports something about it.
     pub(super) fn is_relevant(&self) -> bool {
         match self.outcome {
-            Outcome::Success(_) | Outcome::Refused(_) => true,
-            Outcome::NoEffect => false,
-            Outcome::Unknown => self.call.is_change(),
+            CallOutcome::Success(_) | CallOutcome::Refused(_) => true,
+            CallOutcome::NoEffect => false,
+            CallOutcome::Unknown => self.call.is_change(),
         }
     }
 }
 
-impl Display for Operation {
+impl Display for RecordedOperation {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self { client, user, session, call, invoked, returned, outcome } = self;
         let (invoked, returned) = (invoked.time.as_secs_f64(), returned.time.as_secs_f64());

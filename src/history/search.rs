@@ -8,68 +8,73 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::model::State;
-use super::operation::{Call, FILES, Operation, Outcome, Path};
-use super::rules::Request;
-use super::tree::Rules;
+use super::model::ModelState;
+use super::operation::{CallOutcome, FILES, ModelCall, ModelPath, RecordedOperation};
+use super::rules::ModelRequest;
+use super::tree::TreeRules;
 
 /// The maximum number of configurations that one search visits. They take about a second.
-const MOST_CONFIGURATIONS: usize = 200_000;
+const MAX_CONFIGURATIONS: usize = 200_000;
 
-pub(super) enum Found {
+pub(super) enum LinearizationResult {
     Order,
-    Nothing(DeadEnd),
+    Nothing(SearchDeadEnd),
     Limit,
 }
 
 /// The configuration that explains the most responses. Operations are indices into the history.
-pub(super) struct DeadEnd {
+pub(super) struct SearchDeadEnd {
     pub order: Vec<usize>,
-    pub state: State,
+    pub state: ModelState,
     pub due: usize,
     /// The other operations that could come next.
     pub concurrent: Vec<usize>,
 }
 
 /// `operations` are in the order of their invocations.
-pub(super) fn linearize(rules: &Rules, operations: &[&Operation]) -> Found {
+pub(super) fn linearize(rules: &TreeRules, operations: &[&RecordedOperation]) -> LinearizationResult {
     let mut by_return: Vec<usize> = (0..operations.len()).filter(|it| is_known(operations[*it])).collect();
     by_return.sort_by_key(|it| operations[*it].returned);
-    let search = |most_in_a_row| {
+    let search = |max_consecutive_unknown| {
         let (by_return, placed) = (&by_return, vec![false; operations.len()]);
         let (order, visited, furthest) = Default::default();
-        Search { rules, operations, by_return, most_in_a_row, placed, order, visited, furthest }.run()
+        LinearizationSearch { rules, operations, by_return, max_consecutive_unknown, placed, order, visited, furthest }
+            .run()
     };
     // The permutations of unknown outcomes are most of the search space, and few histories need them.
-    [1, 2].into_iter().map(search).find(|found| matches!(found, Found::Order)).unwrap_or_else(|| search(usize::MAX))
+    [1, 2]
+        .into_iter()
+        .map(search)
+        .find(|found| matches!(found, LinearizationResult::Order))
+        .unwrap_or_else(|| search(usize::MAX))
 }
 
-struct Search<'a> {
-    rules: &'a Rules,
-    operations: &'a [&'a Operation],
+struct LinearizationSearch<'a> {
+    rules: &'a TreeRules,
+    operations: &'a [&'a RecordedOperation],
     /// The operations with a known outcome.
     by_return: &'a [usize],
     /// How many operations with an unknown outcome may directly follow each other.
-    most_in_a_row: usize,
+    max_consecutive_unknown: usize,
     placed: Vec<bool>,
     order: Vec<usize>,
     /// Hashes of `placed` and the state.
     visited: BTreeSet<u64>,
     /// The deepest dead end, with the rank of its due operation in `by_return`.
-    furthest: Option<(usize, DeadEnd)>,
+    furthest: Option<(usize, SearchDeadEnd)>,
 }
 
 /// A configuration on the current path.
-struct Frame {
-    state: State,
+struct SearchFrame {
+    state: ModelState,
     due: usize,
     /// The operations still to try next, the most promising last.
     untried: Vec<usize>,
 }
 
-impl Search<'_> {
-    fn run(mut self) -> Found {
-        let Some(first) = self.frame(State::new()) else { return Found::Order };
+impl LinearizationSearch<'_> {
+    fn run(mut self) -> LinearizationResult {
+        let Some(first) = self.frame(ModelState::new()) else { return LinearizationResult::Order };
         let mut frames = vec![first];
         while let Some(frame) = frames.last_mut() {
             let Some(next) = frame.untried.pop() else {
@@ -87,14 +92,14 @@ impl Search<'_> {
             (&self.placed, &state).hash(&mut hasher);
             if !self.visited.insert(hasher.finish()) {
                 self.unplace();
-            } else if self.visited.len() > MOST_CONFIGURATIONS {
-                return Found::Limit;
+            } else if self.visited.len() > MAX_CONFIGURATIONS {
+                return LinearizationResult::Limit;
             } else {
-                let Some(frame) = self.frame(state) else { return Found::Order };
+                let Some(frame) = self.frame(state) else { return LinearizationResult::Order };
                 frames.push(frame);
             }
         }
-        Found::Nothing(self.furthest.expect("the first frame was recorded").1)
+        LinearizationResult::Nothing(self.furthest.expect("the first frame was recorded").1)
     }
 
     fn unplace(&mut self) {
@@ -103,19 +108,21 @@ impl Search<'_> {
         }
     }
 
-    fn step(&self, state: &State, index: usize, due: usize) -> Option<State> {
-        let request = Request { rules: self.rules, operation: self.operations[index], number: index as u32 };
+    fn step(&self, state: &ModelState, index: usize, due: usize) -> Option<ModelState> {
+        let request = ModelRequest { rules: self.rules, operation: self.operations[index], number: index as u32 };
         state.step(&request, self.operations[due].returned.time)
     }
 
     /// `None` if every operation with a known outcome has been placed.
-    fn frame(&mut self, state: State) -> Option<Frame> {
+    fn frame(&mut self, state: ModelState) -> Option<SearchFrame> {
         let rank = self.by_return.iter().position(|it| !self.placed[*it])?;
         let due = self.by_return[rank];
         let invoked = self.operations.partition_point(|it| it.invoked < self.operations[due].returned);
         let concurrent: Vec<usize> = (0..invoked).filter(|it| !self.placed[*it] && *it != due).collect();
         let mut untried = self.related(&state, due, &concurrent);
-        if self.order.iter().rev().take_while(|it| !is_known(self.operations[**it])).count() >= self.most_in_a_row {
+        if self.order.iter().rev().take_while(|it| !is_known(self.operations[**it])).count()
+            >= self.max_consecutive_unknown
+        {
             untried.retain(|it| is_known(self.operations[*it]));
         }
         untried.push(due);
@@ -124,13 +131,14 @@ impl Search<'_> {
             std::cmp::Reverse((!is_observation(operation), !is_known(operation), operation.returned))
         });
         if self.furthest.as_ref().is_none_or(|(furthest, _)| rank > *furthest) {
-            self.furthest = Some((rank, DeadEnd { order: self.order.clone(), state: state.clone(), due, concurrent }));
+            self.furthest =
+                Some((rank, SearchDeadEnd { order: self.order.clone(), state: state.clone(), due, concurrent }));
         }
-        Some(Frame { state, due, untried })
+        Some(SearchFrame { state, due, untried })
     }
 
     /// Those of `concurrent` that may have to take effect before `due`.
-    fn related(&self, state: &State, due: usize, concurrent: &[usize]) -> Vec<usize> {
+    fn related(&self, state: &ModelState, due: usize, concurrent: &[usize]) -> Vec<usize> {
         // A response can prove that a lock has expired, which affects all the files that it covers.
         let now = self.operations[due].returned.time;
         let expiring = || state.tree.locks().filter(|(_, lock)| lock.lasts_until <= now).map(|(at, _)| files_of(at));
@@ -148,42 +156,50 @@ impl Search<'_> {
     }
 }
 
-fn is_known(operation: &Operation) -> bool {
-    operation.outcome != Outcome::Unknown
+fn is_known(operation: &RecordedOperation) -> bool {
+    operation.outcome != CallOutcome::Unknown
 }
 
 /// Whether the operation changes nothing, wherever it is placed.
-fn is_observation(operation: &Operation) -> bool {
-    !operation.call.is_change() || matches!(operation.outcome, Outcome::Refused(_))
+fn is_observation(operation: &RecordedOperation) -> bool {
+    !operation.call.is_change() || matches!(operation.outcome, CallOutcome::Refused(_))
 }
 
 /// The files at or below a path, as bits.
-fn files_of(path: Path) -> u64 {
+fn files_of(path: ModelPath) -> u64 {
     let first = path.folder.map_or(0, |folder| (usize::from(folder) + 1) * FILES.len());
     match path.file {
         Some(file) => 1 << (first + usize::from(file)),
-        None if path == Path::BASE => u64::MAX,
+        None if path == ModelPath::BASE => u64::MAX,
         None => ((1 << FILES.len()) - 1) << first,
     }
 }
 
 /// The files that a call reads or changes. Calls with disjoint footprints commute, unless a lock covers both.
-fn footprint(call: Call) -> u64 {
+fn footprint(call: ModelCall) -> u64 {
     let of = files_of;
     // A new file may create its folder, which decides the locks that its siblings must pass.
-    let of_new = |path: Path| of(path.parent().filter(|parent| *parent != Path::BASE).unwrap_or(path));
+    let of_new = |path: ModelPath| of(path.parent().filter(|parent| *parent != ModelPath::BASE).unwrap_or(path));
     /// Orders the calls that raise the fence.
     const FENCE: u64 = 1 << 63;
     match call {
-        Call::Write(target, ..) | Call::BeginUpload(target, _) => of_new(target.path),
-        Call::Read(path, _) | Call::Stat(path) | Call::List(path) | Call::ListVersions(path) => of(path),
-        Call::MakeFolder(path) | Call::BreakLock(path) | Call::Share(path, ..) | Call::Unshare(path, _) => of(path),
-        Call::Delete { target, .. } | Call::RestoreVersion(target, _) => of(target.path),
-        Call::Move { from, to } | Call::Copy { from, to, .. } => of(from.path) | of_new(to),
-        Call::Lock { path, .. } => of(path) | FENCE,
-        Call::ListTrash | Call::RestoreTrashed { .. } | Call::EmptyTrash(_) => u64::MAX,
-        Call::Renew(..) | Call::Unlock(_) | Call::LogOut | Call::Checkpoint | Call::RollBack | Call::RaiseFloor(_) => {
-            u64::MAX
+        ModelCall::Write(target, ..) | ModelCall::BeginUpload(target, _) => of_new(target.path),
+        ModelCall::Read(path, _) | ModelCall::Stat(path) | ModelCall::List(path) | ModelCall::ListVersions(path) => {
+            of(path)
         }
+        ModelCall::MakeFolder(path)
+        | ModelCall::BreakLock(path)
+        | ModelCall::Share(path, ..)
+        | ModelCall::Unshare(path, _) => of(path),
+        ModelCall::Delete { target, .. } | ModelCall::RestoreVersion(target, _) => of(target.path),
+        ModelCall::Move { from, to } | ModelCall::Copy { from, to, .. } => of(from.path) | of_new(to),
+        ModelCall::Lock { path, .. } => of(path) | FENCE,
+        ModelCall::ListTrash | ModelCall::RestoreTrashed { .. } | ModelCall::EmptyTrash(_) => u64::MAX,
+        ModelCall::Renew(..)
+        | ModelCall::Unlock(_)
+        | ModelCall::LogOut
+        | ModelCall::Checkpoint
+        | ModelCall::RollBack
+        | ModelCall::RaiseFloor(_) => u64::MAX,
     }
 }

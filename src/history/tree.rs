@@ -3,20 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::operation::{Content, Path, Permission, Session, Token, User};
+use super::operation::{Content, ModelPath, ModelPermission, Session, Token, User};
 use ringmaster_protocol::problem::Code;
 
 /// The properties of a tree that are constant during a run.
 #[derive(Clone, Copy, Debug)]
-pub struct Rules {
+pub struct TreeRules {
     pub owner: User,
-    pub retention: Retention,
+    pub retention: ModelRetention,
     /// If several of these refusals apply, a response must give the first. Empty to accept any that applies.
     pub refusal_order: &'static [Code],
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Retention {
+pub struct ModelRetention {
     pub versions_keep: usize,
     pub versions: Duration,
     /// Zero for no trash.
@@ -25,21 +25,21 @@ pub struct Retention {
 
 /// The server chooses file ids, and the model learns each from the first response that shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Id {
+pub(super) enum ModelItemId {
     /// Unique among the items of the history.
     Unseen(u32),
     Seen(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Item {
-    pub id: Id,
+pub(super) struct ModelItem {
+    pub id: ModelItemId,
     /// The oldest first, the current one last. Empty for a folder.
-    pub versions: Vec<Version>,
+    pub versions: Vec<TreeItemVersion>,
     /// Its next version has a number above this one.
     pub floor: u64,
-    pub shares: BTreeMap<User, Permission>,
-    pub lock: Option<Lock>,
+    pub shares: BTreeMap<User, ModelPermission>,
+    pub lock: Option<ModelLock>,
     /// A folder that was created as a parent. `/mkdir` may succeed for it once.
     pub is_implicit: bool,
 }
@@ -48,14 +48,14 @@ pub(super) struct Item {
 /// response shows that it is gone. The bound is in true time, because cluster time follows monotonic clocks: it can
 /// stand still, but it never runs fast, whatever the wall clocks do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Version {
+pub(super) struct TreeItemVersion {
     pub number: u64,
     pub content: Content,
     pub lasts_until: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Lock {
+pub(super) struct ModelLock {
     pub token: Token,
     pub holder: User,
     pub fence: LockFence,
@@ -73,35 +73,35 @@ pub(super) enum LockFence {
 }
 
 /// A file, or a folder and its files, in the order of their paths.
-pub(super) type Subtree = Vec<(Path, Item)>;
+pub(super) type ModelSubtree = Vec<(ModelPath, ModelItem)>;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Trashed {
-    pub items: Subtree,
+pub(super) struct TrashedSubtree {
+    pub items: ModelSubtree,
     pub lasts_until: Duration,
 }
 
-impl Trashed {
-    pub(super) fn id(&self) -> Id {
+impl TrashedSubtree {
+    pub(super) fn id(&self) -> ModelItemId {
         self.items[0].1.id
     }
 
-    pub(super) fn path(&self) -> Path {
+    pub(super) fn path(&self) -> ModelPath {
         self.items[0].0
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Tree {
-    pub items: BTreeMap<Path, Item>,
-    pub trash: Vec<Trashed>,
+pub(super) struct ModelTree {
+    pub items: BTreeMap<ModelPath, ModelItem>,
+    pub trash: Vec<TrashedSubtree>,
     pub ended_sessions: BTreeSet<Session>,
     /// The highest fence that a response has shown.
     pub fence: u64,
 }
 
-impl Item {
-    pub(super) const fn new(id: Id) -> Self {
+impl ModelItem {
+    pub(super) const fn new(id: ModelItemId) -> Self {
         Self { id, versions: Vec::new(), floor: 0, shares: BTreeMap::new(), lock: None, is_implicit: false }
     }
 
@@ -110,26 +110,26 @@ impl Item {
     }
 }
 
-impl Tree {
+impl ModelTree {
     pub(super) fn new() -> Self {
-        let items = BTreeMap::from([(Path::BASE, Item::new(Id::Unseen(u32::MAX)))]);
+        let items = BTreeMap::from([(ModelPath::BASE, ModelItem::new(ModelItemId::Unseen(u32::MAX)))]);
         Self { items, trash: Vec::new(), ended_sessions: BTreeSet::new(), fence: 0 }
     }
 
     /// The highest permission that shares give `user` at a path, whether or not an item is there.
-    pub(super) fn permission(&self, rules: &Rules, user: User, path: Path) -> Option<Permission> {
+    pub(super) fn permission(&self, rules: &TreeRules, user: User, path: ModelPath) -> Option<ModelPermission> {
         if user == rules.owner {
-            return Some(Permission::Write);
+            return Some(ModelPermission::Write);
         }
-        path.upwards().filter_map(|path| self.items.get(&path)?.shares.get(&user).copied()).max()
+        path.ancestors().filter_map(|path| self.items.get(&path)?.shares.get(&user).copied()).max()
     }
 
-    pub(super) fn locks(&self) -> impl Iterator<Item = (Path, Lock)> + '_ {
+    pub(super) fn locks(&self) -> impl Iterator<Item = (ModelPath, ModelLock)> + '_ {
         self.items.iter().filter_map(|(path, item)| Some((*path, item.lock?)))
     }
 
     /// Whether the lock at `path` can have the fence `seen`, which it then keeps.
-    pub(super) fn learn_fence(&mut self, path: Path, seen: u64) -> bool {
+    pub(super) fn learn_fence(&mut self, path: ModelPath, seen: u64) -> bool {
         let Some(lock) = self.items.get_mut(&path).and_then(|item| item.lock.as_mut()) else { return false };
         self.fence = self.fence.max(seen);
         match std::mem::replace(&mut lock.fence, LockFence::Seen(seen)) {
@@ -138,25 +138,26 @@ impl Tree {
         }
     }
 
-    pub(super) fn end_lock(&mut self, path: Path) {
+    pub(super) fn end_lock(&mut self, path: ModelPath) {
         self.items.entry(path).and_modify(|item| item.lock = None);
     }
 
     /// Removes an item with everything below it. Their locks end.
-    pub(super) fn take(&mut self, root: Path) -> Subtree {
-        let paths: Vec<Path> = self.items.keys().copied().filter(|path| root.contains(*path)).collect();
+    pub(super) fn take(&mut self, root: ModelPath) -> ModelSubtree {
+        let paths: Vec<ModelPath> = self.items.keys().copied().filter(|path| root.contains(*path)).collect();
         let taken = paths.iter().filter_map(|path| self.items.remove_entry(path));
-        taken.map(|(path, item)| (path, Item { lock: None, ..item })).collect()
+        taken.map(|(path, item)| (path, ModelItem { lock: None, ..item })).collect()
     }
 
     /// Inserts a subtree whose root gets the path `to`.
-    pub(super) fn put(&mut self, to: Path, items: Subtree) {
-        let moved = |(path, item): (Path, Item)| (Path { folder: to.folder, file: to.file.or(path.file) }, item);
+    pub(super) fn put(&mut self, to: ModelPath, items: ModelSubtree) {
+        let moved =
+            |(path, item): (ModelPath, ModelItem)| (ModelPath { folder: to.folder, file: to.file.or(path.file) }, item);
         self.items.extend(items.into_iter().map(moved));
     }
 
     /// All items, including those in the trash.
-    pub(super) fn all_items(&mut self) -> impl Iterator<Item = &mut Item> {
+    pub(super) fn all_items(&mut self) -> impl Iterator<Item = &mut ModelItem> {
         let trashed = self.trash.iter_mut().flat_map(|trashed| &mut trashed.items).map(|(_, item)| item);
         self.items.values_mut().chain(trashed)
     }

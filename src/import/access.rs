@@ -1,22 +1,23 @@
 //! Keeps every object at most as exposed as it is at the source.
 //!
-//! Replaying a history makes old versions current for a moment, and a failure can leave one so. The policy therefore allows
-//! nothing until the comparison has passed, and a later run withdraws its `Allow` statements before it takes that risk again.
+//! Replaying a history makes old versions current for a moment, and a failure can leave one so. The policy therefore
+//! allows nothing until the comparison has passed, and a later run withdraws its `Allow` statements before it takes
+//! that risk again.
 
 use std::cell::Cell;
 
 use reqwest::Method;
 use tokio::sync::OnceCell;
 
-use crate::endpoint::Request;
-use crate::error::{Error, Result, Side};
-use crate::job::Job;
-use crate::listing::Version;
-use crate::policy::Policy;
-use crate::settings::{ACL, OWNERSHIP, POLICY, PUBLIC_ACCESS, Setting, Status, changed_here};
+use crate::endpoint::S3ClientRequest;
+use crate::error::{ImportError, ImportSide, Result};
+use crate::job::ImportJob;
+use crate::listing::ListedS3Version;
+use crate::policy::ImportPolicy;
+use crate::settings::{ACL, ImportSetting, OWNERSHIP, POLICY, PUBLIC_ACCESS, SettingSyncStatus, changed_at_dest};
 
-pub(crate) struct Access<'a> {
-    job: &'a Job<'a>,
+pub(crate) struct ImportAccessGuard<'a> {
+    job: &'a ImportJob<'a>,
     /// Whether the destination's policy allowed anything when the run began.
     was_open: bool,
     /// Whether the import left the policy with only its `Deny` statements.
@@ -26,56 +27,63 @@ pub(crate) struct Access<'a> {
 }
 
 /// Equivalent read requests for both sides, used to compare anonymous access.
-pub(crate) struct Sample {
+pub(crate) struct AccessSample {
     subject: String,
-    source: Request,
-    here: Request,
+    source: S3ClientRequest,
+    dest: S3ClientRequest,
 }
 
 /// Returns sample reads for a key whose histories are equal: one without a version id, and one of its oldest version
 /// with content.
-pub(crate) fn samples_of(job: &Job<'_>, key: &str, source: &[Version], here: &[Version]) -> Vec<Sample> {
+pub(crate) fn samples_of(
+    job: &ImportJob<'_>,
+    key: &str,
+    source: &[ListedS3Version],
+    dest: &[ListedS3Version],
+) -> Vec<AccessSample> {
     let current = job.request(Method::HEAD, key);
-    let mut samples = vec![Sample { subject: key.to_owned(), source: current.clone(), here: current }];
-    samples.extend(source.iter().zip(here).find(|(version, _)| !version.is_marker).map(|(source, here)| Sample {
-        subject: format!("a version of {key}"),
-        source: job.version_request(Side::Source, Method::HEAD, key, source),
-        here: job.version_request(Side::Destination, Method::HEAD, key, here),
+    let mut samples = vec![AccessSample { subject: key.to_owned(), source: current.clone(), dest: current }];
+    samples.extend(source.iter().zip(dest).find(|(version, _)| !version.is_marker).map(|(source, dest)| {
+        AccessSample {
+            subject: format!("a version of {key}"),
+            source: job.version_request(ImportSide::Source, Method::HEAD, key, source),
+            dest: job.version_request(ImportSide::Destination, Method::HEAD, key, dest),
+        }
     }));
     samples
 }
 
 fn allows(policy: Option<&str>) -> Result<bool> {
-    Ok(policy.map(Policy::parse).transpose()?.is_some_and(|policy| policy.allows()))
+    Ok(policy.map(ImportPolicy::parse).transpose()?.is_some_and(|policy| policy.allows()))
 }
 
 fn denials(policy: Option<&str>) -> Result<Option<String>> {
-    Ok(policy.map(Policy::parse).transpose()?.and_then(|policy| policy.denials().text()))
+    Ok(policy.map(ImportPolicy::parse).transpose()?.and_then(|policy| policy.denials().text()))
 }
 
-impl<'a> Access<'a> {
-    pub(crate) async fn new(job: &'a Job<'a>) -> Result<Self> {
-        let was_open = allows(job.setting(Side::Destination, POLICY).await?.as_deref())?;
+impl<'a> ImportAccessGuard<'a> {
+    pub(crate) async fn new(job: &'a ImportJob<'a>) -> Result<Self> {
+        let was_open = allows(job.setting(ImportSide::Destination, POLICY).await?.as_deref())?;
         Ok(Self { job, was_open, withdrawn: OnceCell::new(), veto: Cell::new(None) })
     }
 
     /// Compares a setting with the source's. A setting that cannot be imported counts as granting nothing.
-    async fn status(&self, setting: Setting) -> Result<(Status, Option<String>)> {
-        let wanted = match self.job.setting(Side::Source, setting).await {
-            Err(error @ Error::Unavailable(..)) => return Err(error),
+    async fn status(&self, setting: ImportSetting) -> Result<(SettingSyncStatus, Option<String>)> {
+        let wanted = match self.job.setting(ImportSide::Source, setting).await {
+            Err(error @ ImportError::Unavailable(..)) => return Err(error),
             wanted => wanted.unwrap_or_default(),
         };
-        let here = self.job.setting(Side::Destination, setting).await?;
-        Ok((self.job.status(setting, wanted.as_deref(), here.as_deref()), here))
+        let dest = self.job.setting(ImportSide::Destination, setting).await?;
+        Ok((self.job.status(setting, wanted.as_deref(), dest.as_deref()), dest))
     }
 
     /// Refuses a policy or ACL that was set at the destination and grants access to others.
-    pub(crate) async fn check_local_grants(&self, setting: Setting) -> Result<()> {
+    pub(crate) async fn check_local_grants(&self, setting: ImportSetting) -> Result<()> {
         if self.job.keeps(setting.name) || (setting == POLICY && !self.was_open) {
             return Ok(());
         }
         match self.status(setting).await? {
-            (Status::ChangedHere, Some(_)) => Err(changed_here(setting)),
+            (SettingSyncStatus::ChangedAtDest, Some(_)) => Err(changed_at_dest(setting)),
             _ => Ok(()),
         }
     }
@@ -85,10 +93,10 @@ impl<'a> Access<'a> {
         let job = self.job;
         for setting in [POLICY, ACL].into_iter().filter(|setting| !job.keeps(setting.name)) {
             match self.status(setting).await? {
-                (Status::Outdated, _) if setting == POLICY => self.withdraw().await?,
-                (Status::Outdated, _) => job.apply(ACL, None).await?,
+                (SettingSyncStatus::Outdated, _) if setting == POLICY => self.withdraw().await?,
+                (SettingSyncStatus::Outdated, _) => job.apply(ACL, None).await?,
                 // Record an equal policy that was set at the destination, so that it can be withdrawn.
-                (Status::Equal, here) if setting == POLICY => job.apply(POLICY, here.as_deref()).await?,
+                (SettingSyncStatus::Equal, dest) if setting == POLICY => job.apply(POLICY, dest.as_deref()).await?,
                 _ => {}
             }
         }
@@ -108,8 +116,8 @@ impl<'a> Access<'a> {
     }
 
     async fn close(&self) -> Result<()> {
-        let here = self.job.setting(Side::Destination, POLICY).await?;
-        self.job.apply(POLICY, denials(here.as_deref())?.as_deref()).await
+        let dest = self.job.setting(ImportSide::Destination, POLICY).await?;
+        self.job.apply(POLICY, denials(dest.as_deref())?.as_deref()).await
     }
 
     /// Removes the `Allow` statements until a later run.
@@ -129,20 +137,22 @@ impl<'a> Access<'a> {
     pub(crate) fn report_withdrawal(&self) {
         if self.withdrawn.initialized() {
             let reason = "its Allow statements are withdrawn until an import completes";
-            self.job.report(None, Some(POLICY.name), &Error::Differs(reason.to_owned()));
+            self.job.report(None, Some(POLICY.name), &ImportError::Differs(reason.to_owned()));
         }
     }
 
     /// Sets the policy and the ACL.
-    pub(crate) async fn grant(&self, samples: &[Sample], owner: &str) -> Result<()> {
+    pub(crate) async fn grant(&self, samples: &[AccessSample], owner: &str) -> Result<()> {
         let job = self.job;
         let has_policy =
             job.keeps(POLICY.name) || job.tolerate(POLICY.name, self.grant_policy(samples, owner).await)?.is_some();
         let copy_acl = async {
-            let wanted = job.setting(Side::Source, ACL).await?;
+            let wanted = job.setting(ImportSide::Source, ACL).await?;
             if wanted.is_some() && (!has_policy || self.veto.get().is_some()) {
                 job.apply(ACL, None).await?;
-                return Err(Error::Differs("it is set only when the objects and the policy are imported".to_owned()));
+                return Err(ImportError::Differs(
+                    "it is set only when the objects and the policy are imported".to_owned(),
+                ));
             }
             job.apply(ACL, wanted.as_deref()).await
         };
@@ -152,17 +162,19 @@ impl<'a> Access<'a> {
         Ok(())
     }
 
-    async fn grant_policy(&self, samples: &[Sample], owner: &str) -> Result<()> {
-        let withheld = |reason: &str| Error::Differs(format!("its Allow statements are withheld, because {reason}"));
-        let wanted = self.job.setting(Side::Source, POLICY).await?;
+    async fn grant_policy(&self, samples: &[AccessSample], owner: &str) -> Result<()> {
+        let withheld =
+            |reason: &str| ImportError::Differs(format!("its Allow statements are withheld, because {reason}"));
+        let wanted = self.job.setting(ImportSide::Source, POLICY).await?;
         if let Some(policy) = wanted.as_deref().filter(|_| self.job.options.check) {
-            let blocked = Policy::parse(policy)?.blocked_actions(owner, self.job.destination.url.scheme() == "https");
+            let blocked =
+                ImportPolicy::parse(policy)?.blocked_actions(owner, self.job.destination.url.scheme() == "https");
             if !blocked.is_empty() {
                 let reason = format!(
                     "once it is set, its Deny of {} can block a repeat: use --keep policy until the last run",
                     blocked.join(", ")
                 );
-                self.job.report(None, Some(POLICY.name), &Error::Unsupported(reason));
+                self.job.report(None, Some(POLICY.name), &ImportError::Unsupported(reason));
             }
         }
         let is_open = allows(wanted.as_deref())?;
@@ -173,13 +185,13 @@ impl<'a> Access<'a> {
         // The source may restrict access in ways that its bucket settings do not show, such as an account-wide block.
         let mut private = Vec::new();
         for sample in samples.iter().filter(|_| is_open) {
-            if matches!(self.anonymous_status(Side::Source, &sample.source).await?, 400..=403) {
+            if matches!(self.anonymous_status(ImportSide::Source, &sample.source).await?, 400..=403) {
                 private.push(sample);
             }
         }
         self.job.apply(POLICY, wanted.as_deref()).await?;
-        for Sample { subject, here, .. } in private {
-            if self.anonymous_status(Side::Destination, here).await? == 200 {
+        for AccessSample { subject, dest, .. } in private {
+            if self.anonymous_status(ImportSide::Destination, dest).await? == 200 {
                 self.close().await?;
                 return Err(withheld(&format!("they make {subject} public, which is private at the source")));
             }
@@ -187,9 +199,9 @@ impl<'a> Access<'a> {
         Ok(())
     }
 
-    async fn anonymous_status(&self, side: Side, request: &Request) -> Result<u16> {
+    async fn anonymous_status(&self, side: ImportSide, request: &S3ClientRequest) -> Result<u16> {
         match self.job.endpoint(side).call(&request.clone().anonymous()).await {
-            Err(Error::Refused { status, .. }) => Ok(status),
+            Err(ImportError::Refused { status, .. }) => Ok(status),
             result => result.map(|_| 200),
         }
     }

@@ -2,25 +2,25 @@
 
 use std::fmt;
 
-pub(crate) type Result<T> = std::result::Result<T, Error>;
+pub(crate) type Result<T> = std::result::Result<T, ImportError>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Side {
+pub enum ImportSide {
     Source,
     Destination,
 }
 
 #[derive(Clone, Debug)]
-pub enum Error {
+pub enum ImportError {
     /// An S3 error that a retry would not change. The response to a `HEAD` request has no code.
     Refused {
-        side: Side,
+        side: ImportSide,
         status: u16,
         code: String,
         message: String,
     },
     /// No complete response, a server error or throttling. A write may have taken effect.
-    Unavailable(Side, String),
+    Unavailable(ImportSide, String),
     /// The destination cannot store the item, or the source's response is not understood.
     Unsupported(String),
     /// The item needs confirmation with the option that the message names.
@@ -32,7 +32,7 @@ pub enum Error {
     Journal(String),
 }
 
-impl Error {
+impl ImportError {
     pub(crate) fn source_changed() -> Self {
         Self::Differs("it changed at the source during the import: repeat the import".to_owned())
     }
@@ -53,13 +53,13 @@ impl Error {
     }
 }
 
-impl fmt::Display for Side {
+impl fmt::Display for ImportSide {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(if *self == Self::Source { "the source" } else { "the destination" })
     }
 }
 
-impl fmt::Display for Error {
+impl fmt::Display for ImportError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused { side, status, code, .. } if code.is_empty() => {
@@ -76,4 +76,4 @@ impl fmt::Display for Error {
     }
 }
 
-impl std::error::Error for Error {}
+impl std::error::Error for ImportError {}

@@ -8,10 +8,10 @@ use reqwest::Method;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
-use crate::endpoint::{Endpoint, Request};
-use crate::error::{Error, Result, Side};
-use crate::journal::Journal;
-use crate::listing::{Lister, Listing, Version};
+use crate::endpoint::{ImportEndpoint, S3ClientRequest};
+use crate::error::{ImportError, ImportSide, Result};
+use crate::journal::ImportJournal;
+use crate::listing::{BucketLister, ListedS3Version, VersionListing};
 
 /// The values of [`ImportOptions::keep`].
 pub const KEEPABLE: [&str; 16] = [
@@ -34,7 +34,7 @@ pub const KEEPABLE: [&str; 16] = [
 ];
 
 /// The options of `ringmaster import`, whose help describes them.
-pub struct Options {
+pub struct ImportOptions {
     pub check: bool,
     pub verify: bool,
     pub merge: bool,
@@ -50,7 +50,7 @@ pub struct Options {
 }
 
 /// A bucket, with the facts about it that S3 does not show.
-pub struct Target {
+pub struct ImportTarget {
     pub bucket: String,
     /// The name of the importing account.
     pub owner: String,
@@ -61,7 +61,7 @@ pub struct Target {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum FindingKind {
+pub enum ImportFindingKind {
     Unsupported,
     Unconfirmed,
     Conflict,
@@ -71,8 +71,8 @@ pub enum FindingKind {
 
 /// A key, a setting or a whole bucket that was not imported, and the reason.
 #[derive(Debug, Serialize)]
-pub struct Finding<'a> {
-    pub kind: FindingKind,
+pub struct ImportFinding<'a> {
+    pub kind: ImportFindingKind,
     pub bucket: &'a str,
     pub key: Option<&'a str>,
     pub setting: Option<&'a str>,
@@ -81,7 +81,7 @@ pub struct Finding<'a> {
 
 /// The counts of one bucket. With [`ImportOptions::check`] they say what an import would do.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Summary {
+pub struct ImportSummary {
     pub bucket: String,
     /// Versions, delete markers and folder objects at the source.
     pub versions: usize,
@@ -95,11 +95,11 @@ pub struct Summary {
     pub left: u64,
     /// The last finding that an unavailable side caused.
     #[serde(skip)]
-    pub unavailable: Option<Error>,
+    pub unavailable: Option<ImportError>,
 }
 
 #[derive(Default)]
-pub struct Progress {
+pub struct ImportProgress {
     pub stage: Cell<&'static str>,
     pub done: Cell<usize>,
     /// 0 if it is not known.
@@ -107,7 +107,7 @@ pub struct Progress {
     pub bytes: Cell<u64>,
 }
 
-impl Progress {
+impl ImportProgress {
     pub(crate) fn begin(&self, stage: &'static str, total: usize) {
         self.stage.set(stage);
         self.done.set(0);
@@ -130,23 +130,23 @@ pub(crate) struct SourceTraits {
     pub(crate) acl_owner: Option<String>,
 }
 
-pub(crate) struct Job<'a> {
-    pub(crate) source: &'a Endpoint,
-    pub(crate) destination: &'a Endpoint,
+pub(crate) struct ImportJob<'a> {
+    pub(crate) source: &'a ImportEndpoint,
+    pub(crate) destination: &'a ImportEndpoint,
     pub(crate) bucket: &'a str,
-    pub(crate) options: &'a Options,
-    pub(crate) progress: &'a Progress,
-    pub(crate) on_finding: &'a dyn Fn(&Finding<'_>),
+    pub(crate) options: &'a ImportOptions,
+    pub(crate) progress: &'a ImportProgress,
+    pub(crate) on_finding: &'a dyn Fn(&ImportFinding<'_>),
     pub(crate) traits: SourceTraits,
     /// Whether the bucket exists at the destination.
     pub(crate) exists: Cell<bool>,
-    pub(crate) journal: RefCell<Journal>,
-    pub(crate) summary: RefCell<Summary>,
+    pub(crate) journal: RefCell<ImportJournal>,
+    pub(crate) summary: RefCell<ImportSummary>,
     /// Bounds the memory of large transfers.
     pub(crate) streams: Semaphore,
 }
 
-impl Job<'_> {
+impl ImportJob<'_> {
     pub(crate) fn keeps(&self, setting: &str) -> bool {
         self.options.keep.iter().any(|kept| kept == setting)
     }
@@ -155,63 +155,72 @@ impl Job<'_> {
         !self.options.exclude.iter().any(|pattern| pattern.matches(key))
     }
 
-    pub(crate) fn endpoint(&self, side: Side) -> &Endpoint {
-        if side == Side::Source { self.source } else { self.destination }
+    pub(crate) fn endpoint(&self, side: ImportSide) -> &ImportEndpoint {
+        if side == ImportSide::Source { self.source } else { self.destination }
     }
 
-    pub(crate) fn request(&self, method: Method, key: &str) -> Request {
-        Request::new(method, self.bucket, key)
+    pub(crate) fn request(&self, method: Method, key: &str) -> S3ClientRequest {
+        S3ClientRequest::new(method, self.bucket, key)
     }
 
-    pub(crate) fn version_request(&self, side: Side, method: Method, key: &str, version: &Version) -> Request {
+    pub(crate) fn version_request(
+        &self,
+        side: ImportSide,
+        method: Method,
+        key: &str,
+        version: &ListedS3Version,
+    ) -> S3ClientRequest {
         let request = self.request(method, key);
-        if side == Side::Destination || self.traits.is_versioned {
+        if side == ImportSide::Destination || self.traits.is_versioned {
             request.query("versionId", &version.id)
         } else {
             request
         }
     }
 
-    pub(crate) fn lister(&self, side: Side) -> Lister<'_> {
-        Lister {
+    pub(crate) fn lister(&self, side: ImportSide) -> BucketLister<'_> {
+        BucketLister {
             endpoint: self.endpoint(side),
             bucket: self.bucket,
-            with_versions: side == Side::Destination || self.traits.is_versioned,
-            with_metadata: side == Side::Source && self.traits.is_minio,
+            with_versions: side == ImportSide::Destination || self.traits.is_versioned,
+            with_metadata: side == ImportSide::Source && self.traits.is_minio,
         }
     }
 
     /// The listings of the source and of the destination.
-    pub(crate) async fn list_both(&self) -> Result<(Listing, Listing)> {
+    pub(crate) async fn list_both(&self) -> Result<(VersionListing, VersionListing)> {
         self.progress.begin("listing both sides", 0);
         let wanted = |key: &str| {
             self.progress.advance();
             self.includes(key)
         };
-        let (source, destination) = (self.lister(Side::Source), self.lister(Side::Destination));
-        let here = async { if self.exists.get() { destination.list("", wanted).await } else { Ok(Listing::new()) } };
-        tokio::try_join!(source.list("", wanted), here)
+        let (source, destination) = (self.lister(ImportSide::Source), self.lister(ImportSide::Destination));
+        let dest =
+            async { if self.exists.get() { destination.list("", wanted).await } else { Ok(VersionListing::new()) } };
+        tokio::try_join!(source.list("", wanted), dest)
     }
 
-    pub(crate) fn report(&self, key: Option<&str>, setting: Option<&str>, error: &Error) {
+    pub(crate) fn report(&self, key: Option<&str>, setting: Option<&str>, error: &ImportError) {
         let kind = match error {
-            Error::Unsupported(_) => FindingKind::Unsupported,
-            Error::Unconfirmed(_) => FindingKind::Unconfirmed,
-            Error::Conflict(_) => FindingKind::Conflict,
-            Error::Differs(_) => FindingKind::Differs,
-            Error::Refused { .. } | Error::Unavailable(..) | Error::Journal(_) => FindingKind::Failed,
+            ImportError::Unsupported(_) => ImportFindingKind::Unsupported,
+            ImportError::Unconfirmed(_) => ImportFindingKind::Unconfirmed,
+            ImportError::Conflict(_) => ImportFindingKind::Conflict,
+            ImportError::Differs(_) => ImportFindingKind::Differs,
+            ImportError::Refused { .. } | ImportError::Unavailable(..) | ImportError::Journal(_) => {
+                ImportFindingKind::Failed
+            }
         };
         self.summary.borrow_mut().left += 1;
-        if matches!(error, Error::Unavailable(..)) {
+        if matches!(error, ImportError::Unavailable(..)) {
             self.summary.borrow_mut().unavailable = Some(error.clone());
         }
-        (self.on_finding)(&Finding { kind, bucket: self.bucket, key, setting, reason: error.to_string() });
+        (self.on_finding)(&ImportFinding { kind, bucket: self.bucket, key, setting, reason: error.to_string() });
     }
 
     /// Reports the failure of one setting and returns `None`, unless the import cannot continue.
     pub(crate) fn tolerate<T>(&self, setting: &str, result: Result<T>) -> Result<Option<T>> {
         match result {
-            Err(error) if !error.is_fatal() && !matches!(error, Error::Unavailable(..)) => {
+            Err(error) if !error.is_fatal() && !matches!(error, ImportError::Unavailable(..)) => {
                 self.report(None, Some(setting), &error);
                 Ok(None)
             }

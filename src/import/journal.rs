@@ -1,6 +1,7 @@
 //! The record of what has been imported into one bucket: an append-only file of JSON lines.
 //!
-//! It holds fingerprints, and no keys, tags or secrets. A version is recorded before it is sent and again once it is stored.
+//! It holds fingerprints, and no keys, tags or secrets. A version is recorded before it is sent and again once it is
+//! stored.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Result};
+use crate::error::{ImportError, Result};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::hashing::sha256;
 use ringmaster_platform::local;
@@ -26,23 +27,23 @@ pub(crate) fn fingerprint(text: &str) -> u64 {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Retention {
+pub(crate) struct ImportedRetention {
     pub(crate) is_compliance: bool,
     pub(crate) until_ms: u64,
 }
 
 /// The properties that can change without a new version, as they were last imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Baseline {
+pub(crate) struct PropertyBaseline {
     pub(crate) metadata: u64,
     pub(crate) tags: u64,
-    pub(crate) retention: Option<Retention>,
+    pub(crate) retention: Option<ImportedRetention>,
     pub(crate) legal_hold: bool,
 }
 
 /// One version or delete marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Record {
+pub(crate) struct JournalVersionRecord {
     /// The version's identity at the source.
     pub(crate) source: u64,
     /// The version's identity at the destination. `None` until it is known to be stored.
@@ -54,7 +55,7 @@ pub(crate) struct Record {
     /// The properties in the source's listing when `baseline` was read.
     pub(crate) listed: Option<u64>,
     /// `None` for a delete marker, and for a version that was recognised only by its content.
-    pub(crate) baseline: Option<Baseline>,
+    pub(crate) baseline: Option<PropertyBaseline>,
 }
 
 /// One bucket setting. `None` stands for a setting that is not set.
@@ -68,9 +69,9 @@ pub(crate) struct SettingRecord {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Line {
+enum JournalLine {
     Format(u32),
-    Version(u128, Record),
+    Version(u128, JournalVersionRecord),
     Removed(u128, u64),
     Setting(String, SettingRecord),
     /// The id of a key's unfinished multipart upload.
@@ -78,19 +79,19 @@ enum Line {
 }
 
 #[derive(Default)]
-pub(crate) struct Journal {
+pub(crate) struct ImportJournal {
     path: PathBuf,
     /// The length of the complete lines that were loaded.
     length: u64,
     /// Changes stay in memory until [`Self::start`].
     file: Option<File>,
-    failure: Option<Error>,
-    versions: HashMap<u128, Vec<Record>>,
+    failure: Option<ImportError>,
+    versions: HashMap<u128, Vec<JournalVersionRecord>>,
     settings: BTreeMap<String, SettingRecord>,
     uploads: BTreeMap<u128, String>,
 }
 
-impl Journal {
+impl ImportJournal {
     pub(crate) fn load(path: &Path) -> Result<Self> {
         let mut journal = Self { path: path.to_owned(), ..Self::default() };
         match journal.replay() {
@@ -103,7 +104,7 @@ impl Journal {
         let (mut reader, mut line) = (BufReader::new(local::open_file(&self.path)?), Vec::new());
         while reader.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
             match serde_json::from_slice(&line) {
-                Ok(Line::Format(format)) if format != FORMAT => {
+                Ok(JournalLine::Format(format)) if format != FORMAT => {
                     return Err(io::Error::other("a newer release has written it: use that release"));
                 }
                 Ok(parsed) => self.apply(parsed),
@@ -125,7 +126,7 @@ impl Journal {
         let opened = local::private().create(true).append(true).open(&self.path);
         let opened = opened.and_then(|file| file.set_len(self.length).map(|()| file));
         self.file = Some(opened.map_err(|error| self.error(&error))?);
-        self.append(Line::Format(FORMAT))?;
+        self.append(JournalLine::Format(FORMAT))?;
         self.sync()?;
         local::sync_folder(local::folder_of(&self.path)).map_err(|error| self.error(&error))
     }
@@ -134,12 +135,12 @@ impl Journal {
         self.file.as_ref().map_or(Ok(()), File::sync_data).map_err(|error| self.error(&error))
     }
 
-    fn error(&self, error: &io::Error) -> Error {
-        Error::Journal(format!("cannot use the journal {}: {error}", self.path.display()))
+    fn error(&self, error: &io::Error) -> ImportError {
+        ImportError::Journal(format!("cannot use the journal {}: {error}", self.path.display()))
     }
 
     /// Appends a line. Nothing is written after a failed write, so that only the last line can be incomplete.
-    fn append(&mut self, line: Line) -> Result<()> {
+    fn append(&mut self, line: JournalLine) -> Result<()> {
         if let Some(mut file) = self.file.as_ref().filter(|_| self.failure.is_none()) {
             let text = serde_json::to_string(&line).expect("a line has no maps") + "\n";
             self.failure = file.write_all(text.as_bytes()).err().map(|error| self.error(&error));
@@ -148,35 +149,37 @@ impl Journal {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    fn apply(&mut self, line: Line) {
+    fn apply(&mut self, line: JournalLine) {
         match line {
-            Line::Format(_) => {}
-            Line::Version(key, record) => {
+            JournalLine::Format(_) => {}
+            JournalLine::Version(key, record) => {
                 let records = self.versions.entry(key).or_insert_with(|| Vec::with_capacity(1));
                 if record.here.is_some() {
                     // A key has one null version, and the other attempts with this receipt can no longer succeed.
-                    let is_void = |known: &Record| match known.here {
+                    let is_obsolete = |known: &JournalVersionRecord| match known.here {
                         Some(_) => known.is_null && record.is_null,
                         None => known.receipt == record.receipt,
                     };
-                    records.retain(|known| known.source == record.source || !is_void(known));
+                    records.retain(|known| known.source == record.source || !is_obsolete(known));
                 }
                 match records.iter_mut().rfind(|known| known.source == record.source) {
                     Some(known) => *known = record,
                     None => records.push(record),
                 }
             }
-            Line::Removed(key, source) => self.versions.entry(key).or_default().retain(|known| known.source != source),
-            Line::Setting(name, record) => {
+            JournalLine::Removed(key, source) => {
+                self.versions.entry(key).or_default().retain(|known| known.source != source)
+            }
+            JournalLine::Setting(name, record) => {
                 self.settings.insert(name, record);
             }
-            Line::Upload(key, Some(id)) => drop(self.uploads.insert(key, id)),
-            Line::Upload(key, None) => drop(self.uploads.remove(&key)),
+            JournalLine::Upload(key, Some(id)) => drop(self.uploads.insert(key, id)),
+            JournalLine::Upload(key, None) => drop(self.uploads.remove(&key)),
         }
     }
 
     /// Returns the key's records, oldest first.
-    pub(crate) fn records(&self, key: &str) -> &[Record] {
+    pub(crate) fn records(&self, key: &str) -> &[JournalVersionRecord] {
         self.versions.get(&wide_fingerprint(key)).map_or(&[], Vec::as_slice)
     }
 
@@ -186,12 +189,12 @@ impl Journal {
         open.unwrap_or_else(|| u64::from_le_bytes(SharedClock::system().random()))
     }
 
-    pub(crate) fn put(&mut self, key: &str, record: Record) -> Result<()> {
-        self.append(Line::Version(wide_fingerprint(key), record))
+    pub(crate) fn put(&mut self, key: &str, record: JournalVersionRecord) -> Result<()> {
+        self.append(JournalLine::Version(wide_fingerprint(key), record))
     }
 
-    pub(crate) fn remove(&mut self, key: &str, record: &Record) -> Result<()> {
-        self.append(Line::Removed(wide_fingerprint(key), record.source))
+    pub(crate) fn remove(&mut self, key: &str, record: &JournalVersionRecord) -> Result<()> {
+        self.append(JournalLine::Removed(wide_fingerprint(key), record.source))
     }
 
     pub(crate) fn setting(&self, name: &str) -> SettingRecord {
@@ -202,7 +205,7 @@ impl Journal {
         if self.setting(name) == record {
             return Ok(());
         }
-        self.append(Line::Setting(name.to_owned(), record))?;
+        self.append(JournalLine::Setting(name.to_owned(), record))?;
         self.sync()
     }
 
@@ -211,7 +214,7 @@ impl Journal {
     }
 
     pub(crate) fn put_upload(&mut self, key: &str, id: Option<String>) -> Result<()> {
-        self.append(Line::Upload(wide_fingerprint(key), id))
+        self.append(JournalLine::Upload(wide_fingerprint(key), id))
     }
 }
 
@@ -223,16 +226,23 @@ mod tests {
     fn drops_a_torn_line_and_refuses_other_damage() -> Result<()> {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("journal");
-        let record =
-            Record { source: 1, here: Some(2), receipt: 0, content: 3, is_null: false, listed: None, baseline: None };
+        let record = JournalVersionRecord {
+            source: 1,
+            here: Some(2),
+            receipt: 0,
+            content: 3,
+            is_null: false,
+            listed: None,
+            baseline: None,
+        };
         std::fs::write(&path, "{\"Format\":1}\n{\"Vers").expect("written");
-        let mut journal = Journal::load(&path)?;
+        let mut journal = ImportJournal::load(&path)?;
         journal.start()?;
         journal.put("key", record)?;
-        assert_eq!(Journal::load(&path)?.records("key"), [record]);
+        assert_eq!(ImportJournal::load(&path)?.records("key"), [record]);
         for text in ["{\"Format\":2}\n", "{\"Format\":1}\n{\"Vers\n"] {
             std::fs::write(&path, text).expect("written");
-            assert!(Journal::load(&path).is_err(), "{text}");
+            assert!(ImportJournal::load(&path).is_err(), "{text}");
         }
         Ok(())
     }

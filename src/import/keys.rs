@@ -2,24 +2,24 @@
 
 use std::ops::Bound;
 
-use crate::error::{Error, Result};
-use crate::listing::{Listing, Version, versions_of};
+use crate::error::{ImportError, Result};
+use crate::listing::{ListedS3Version, VersionListing, versions_of};
 use ringmaster_domain::FilePath;
 use ringmaster_domain::query::{EMPTY_SEGMENT, stored_key};
 
 const MAX_KEY_BYTES: usize = 1024;
 
-pub(crate) fn is_live(versions: &[Version]) -> bool {
+pub(crate) fn is_live(versions: &[ListedS3Version]) -> bool {
     versions.last().is_some_and(|latest| !latest.is_marker)
 }
 
-fn below<'a>(source: &'a Listing, key: &str) -> impl Iterator<Item = &'a Vec<Version>> + use<'a> {
+fn below<'a>(source: &'a VersionListing, key: &str) -> impl Iterator<Item = &'a Vec<ListedS3Version>> + use<'a> {
     let (prefix, is_file) = (format!("{key}/"), !key.ends_with('/'));
     let following = source.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
     following.take_while(move |(other, _)| is_file && other.starts_with(&prefix)).map(|(_, versions)| versions)
 }
 
-pub(crate) fn check(bucket: &str, key: &str, source: &Listing) -> Result<()> {
+pub(crate) fn check(bucket: &str, key: &str, source: &VersionListing) -> Result<()> {
     let (versions, stored) = (versions_of(source, key), stored_key(key));
     let reason = if key.is_empty() || key.len() > MAX_KEY_BYTES {
         "a key has 1 to 1,024 bytes"
@@ -36,12 +36,14 @@ pub(crate) fn check(bucket: &str, key: &str, source: &Listing) -> Result<()> {
     } else {
         return Ok(());
     };
-    Err(Error::Unsupported(format!("the key cannot be stored ({reason}): rename it at the source, or use --exclude")))
+    Err(ImportError::Unsupported(format!(
+        "the key cannot be stored ({reason}): rename it at the source, or use --exclude"
+    )))
 }
 
-/// Keys are imported in ascending stages, because `a` and `a/b` cannot be live at once. Deleted keys come first, and among them
-/// those that are also folders, one depth at a time.
-pub(crate) fn stage(key: &str, source: &Listing) -> usize {
+/// Keys are imported in ascending stages, because `a` and `a/b` cannot be live at once. Deleted keys come first, and
+/// among them those that are also folders, one depth at a time.
+pub(crate) fn stage(key: &str, source: &VersionListing) -> usize {
     match versions_of(source, key) {
         [] => 0,
         versions if is_live(versions) => usize::MAX,

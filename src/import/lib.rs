@@ -1,5 +1,5 @@
-//! Imports a bucket from another S3 store, with its history and settings. It is an S3 client of both sides, and knows nothing
-//! of logins or terminals. Start with [`import_bucket`].
+//! Imports a bucket from another S3 store, with its history and settings. It is an S3 client of both sides, and knows
+//! nothing of logins or terminals. Start with [`import_bucket`].
 //!
 //! Three things make a repeated import exact. The `journal` records what was imported, so `plan` can tell a change at
 //! the source from a change at the destination. Every write names the version that it follows, so the server refuses
@@ -27,8 +27,8 @@ mod transfer;
 mod xml;
 
 pub use bucket::import_bucket;
-pub use endpoint::Endpoint;
-pub use error::{Error, Side};
-pub use job::{Finding, FindingKind, KEEPABLE, Options, Progress, Summary, Target};
+pub use endpoint::ImportEndpoint;
+pub use error::{ImportError, ImportSide};
+pub use job::{ImportFinding, ImportFindingKind, ImportOptions, ImportProgress, ImportSummary, ImportTarget, KEEPABLE};
 pub use listing::list_buckets;
-pub use signature::Credentials;
+pub use signature::SigV4Credentials;

@@ -43,8 +43,8 @@ fn align_version_actions(statement: &mut Value) -> bool {
     !wanted.is_empty()
 }
 
-/// At MinIO, `*` means anonymous clients. Nobody may get an `Allow` without the `Deny` that narrows it, so both are limited
-/// together, and accounts that have an `Allow` of their own stay bound.
+/// At MinIO, `*` means anonymous clients. Nobody may get an `Allow` without the `Deny` that narrows it, so both are
+/// limited together, and accounts that have an `Allow` of their own stay bound.
 fn limit_to_anonymous(statements: &mut Vec<Value>) {
     let is_for_all = |statement: &Value| accounts(&statement["Principal"]).any(|name| name == "*");
     if !statements.iter().any(|statement| statement["Effect"] == "Deny" && is_for_all(statement)) {

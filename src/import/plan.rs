@@ -2,68 +2,90 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::error::{Error, Result};
-use crate::journal::Record;
-use crate::listing::Version;
+use crate::error::{ImportError, Result};
+use crate::journal::JournalVersionRecord;
+use crate::listing::ListedS3Version;
 
 /// A version that an import has stored at the destination.
-pub(crate) struct Imported<'a> {
-    pub(crate) here: &'a Version,
+pub(crate) struct ImportedVersion<'a> {
+    pub(crate) dest: &'a ListedS3Version,
     /// `None` if the source no longer has it.
-    pub(crate) source: Option<&'a Version>,
-    pub(crate) record: Record,
+    pub(crate) source: Option<&'a ListedS3Version>,
+    pub(crate) record: JournalVersionRecord,
 }
 
 /// The imported and the pending versions of one key, both oldest first.
-pub(crate) struct Plan<'a> {
-    pub(crate) imported: Vec<Imported<'a>>,
-    pub(crate) pending: Vec<&'a Version>,
+pub(crate) struct KeyImportPlan<'a> {
+    pub(crate) imported: Vec<ImportedVersion<'a>>,
+    pub(crate) pending: Vec<&'a ListedS3Version>,
     /// A difference in older versions, which does not prevent catching up.
-    pub(crate) gap: Option<Error>,
+    pub(crate) gap: Option<ImportError>,
 }
 
-pub(crate) fn new_record(source: &Version) -> Record {
+pub(crate) fn new_record(source: &ListedS3Version) -> JournalVersionRecord {
     let (content, is_null) = (source.content(), source.is_null);
-    Record { source: source.identity(), here: None, receipt: 0, content, is_null, listed: None, baseline: None }
+    JournalVersionRecord {
+        source: source.identity(),
+        here: None,
+        receipt: 0,
+        content,
+        is_null,
+        listed: None,
+        baseline: None,
+    }
 }
 
-/// The records to add for versions that were stored but not recorded. Only an import can have given them the source's dates.
-pub(crate) fn recognise(source: &[Version], here: &[Version], records: &[Record]) -> Vec<Record> {
+/// The records to add for versions that were stored but not recorded. Only an import can have given them the source's
+/// dates.
+pub(crate) fn recognise(
+    source: &[ListedS3Version],
+    dest: &[ListedS3Version],
+    records: &[JournalVersionRecord],
+) -> Vec<JournalVersionRecord> {
     let stored: HashSet<u64> = records.iter().filter_map(|record| record.here).collect();
-    let unknown: Vec<&Version> = here.iter().filter(|version| !stored.contains(&version.identity())).collect();
+    let unknown: Vec<&ListedS3Version> = dest.iter().filter(|version| !stored.contains(&version.identity())).collect();
     if unknown.is_empty() {
         return Vec::new();
     }
     let recorded: HashSet<u64> = records.iter().map(|record| record.source).collect();
     let unrecorded = source.iter().map(new_record).filter(|record| !recorded.contains(&record.source));
-    let mut candidates: HashMap<u64, Vec<Record>> = HashMap::new();
+    let mut candidates: HashMap<u64, Vec<JournalVersionRecord>> = HashMap::new();
     for record in records.iter().copied().filter(|record| record.here.is_none()).chain(unrecorded).rev() {
         candidates.entry(record.content).or_default().push(record);
     }
-    let recognised = |version: &Version| {
-        Some(Record { here: Some(version.identity()), ..candidates.get_mut(&version.content())?.pop()? })
+    let recognised = |version: &ListedS3Version| {
+        Some(JournalVersionRecord { here: Some(version.identity()), ..candidates.get_mut(&version.content())?.pop()? })
     };
     unknown.into_iter().filter_map(recognised).collect()
 }
 
 /// Fails with a conflict if the key's current state was changed at the destination. Such a key is not modified.
-pub(crate) fn plan<'a>(source: &'a [Version], here: &'a [Version], records: &[Record]) -> Result<Plan<'a>> {
-    let conflict = |text: &str| Error::Conflict(text.to_owned());
-    let positions: HashMap<u64, usize> = source.iter().map(Version::identity).zip(0..).collect();
-    let mut stored: HashMap<u64, &Record> = records.iter().filter_map(|it| Some((it.here?, it))).collect();
+pub(crate) fn plan<'a>(
+    source: &'a [ListedS3Version],
+    dest: &'a [ListedS3Version],
+    records: &[JournalVersionRecord],
+) -> Result<KeyImportPlan<'a>> {
+    let conflict = |text: &str| ImportError::Conflict(text.to_owned());
+    let positions: HashMap<u64, usize> = source.iter().map(ListedS3Version::identity).zip(0..).collect();
+    let mut stored: HashMap<u64, &JournalVersionRecord> =
+        records.iter().filter_map(|it| Some((it.here?, it))).collect();
     let done: HashSet<usize> = stored.values().filter_map(|record| positions.get(&record.source).copied()).collect();
     let next = done.iter().max().map_or(0, |last| last + 1);
     let mut imported = Vec::new();
-    for version in here {
+    for version in dest {
         let Some(&record) = stored.remove(&version.identity()) else {
             return Err(conflict(if version.is_marker { "it was deleted here" } else { "it was written here" }));
         };
-        imported.push(Imported { here: version, source: positions.get(&record.source).map(|at| &source[*at]), record });
+        imported.push(ImportedVersion {
+            dest: version,
+            source: positions.get(&record.source).map(|at| &source[*at]),
+            record,
+        });
     }
     // The records that remain in `stored` are of versions that were deleted at the destination.
     let latest = records.iter().rev().find_map(|record| record.here).and_then(|identity| stored.get(&identity));
     if latest.is_some_and(|latest| next < source.len() || positions.contains_key(&latest.source)) {
-        return Err(conflict(if here.is_empty() {
+        return Err(conflict(if dest.is_empty() {
             "it was deleted here"
         } else {
             "its latest version was deleted here"
@@ -73,11 +95,13 @@ pub(crate) fn plan<'a>(source: &'a [Version], here: &'a [Version], records: &[Re
     let gap = if stored.values().any(|record| positions.contains_key(&record.source)) {
         Some(conflict("an older version was deleted here"))
     } else if done.len() < next || !order.is_sorted() {
-        Some(Error::Differs("the source has an older version that cannot be inserted into the history here".to_owned()))
+        Some(ImportError::Differs(
+            "the source has an older version that cannot be inserted into the history here".to_owned(),
+        ))
     } else {
         None
     };
-    Ok(Plan { imported, pending: source[next..].iter().collect(), gap })
+    Ok(KeyImportPlan { imported, pending: source[next..].iter().collect(), gap })
 }
 
 #[cfg(test)]
@@ -85,8 +109,8 @@ mod tests {
     use super::*;
 
     /// Each letter is a version with its own date. A dash is a marker, and all markers have the same date.
-    fn versions(side: &str, letters: &str) -> Vec<Version> {
-        let version = |(at, letter): (usize, char)| Version {
+    fn versions(side: &str, letters: &str) -> Vec<ListedS3Version> {
+        let version = |(at, letter): (usize, char)| ListedS3Version {
             id: format!("{side}{letter}{}", if letter == '-' { at } else { 0 }).into(),
             etag: "".into(),
             date_ms: letter.into(),
@@ -100,11 +124,11 @@ mod tests {
     }
 
     /// The numbers of versions to add and to remove, and whether there is a gap. `None` for a conflict.
-    fn decide(recorded: &str, source: &str, here: &str) -> Option<(usize, usize, bool)> {
+    fn decide(recorded: &str, source: &str, dest: &str) -> Option<(usize, usize, bool)> {
         let mut records = recognise(&versions("s", recorded), &versions("h", recorded), &[]);
-        let (source, here) = (versions("s", source), versions("h", here));
-        records.extend(recognise(&source, &here, &records));
-        let plan = plan(&source, &here, &records).ok()?;
+        let (source, dest) = (versions("s", source), versions("h", dest));
+        records.extend(recognise(&source, &dest, &records));
+        let plan = plan(&source, &dest, &records).ok()?;
         Some((plan.pending.len(), plan.imported.iter().filter(|it| it.source.is_none()).count(), plan.gap.is_some()))
     }
 
@@ -120,8 +144,8 @@ mod tests {
 
     #[test]
     fn leaves_local_changes_alone() {
-        for (source, here) in [("abc", "abx"), ("abc", "ab-"), ("ab", ""), ("c", ""), ("abc", "a"), ("", "abx")] {
-            assert_eq!(decide("ab", source, here), None, "{source} {here}");
+        for (source, dest) in [("abc", "abx"), ("abc", "ab-"), ("ab", ""), ("c", ""), ("abc", "a"), ("", "abx")] {
+            assert_eq!(decide("ab", source, dest), None, "{source} {dest}");
         }
         assert_eq!(decide("ab", "abc", "b"), Some((1, 0, true)));
     }

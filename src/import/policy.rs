@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::error::{Error, Result};
+use crate::error::{ImportError, Result};
 use crate::minio_policy;
-use crate::signature::Headers;
+use crate::signature::SortedHeaderMap;
 use crate::statement::{accounts, action_pattern, items, names_action};
 use crate::xml;
 use ringmaster_domain::iam::{self, Action};
@@ -40,14 +40,14 @@ const CATCH_UP_ACTIONS: &[Action] = &[
     Action::GetBucketPublicAccessBlock,
 ];
 
-type Principals = BTreeMap<String, String>;
+type PrincipalMap = BTreeMap<String, String>;
 
 fn check_mapped(unmapped: &BTreeSet<String>) -> Result<()> {
     if unmapped.is_empty() {
         return Ok(());
     }
     let options: Vec<String> = unmapped.iter().map(|name| format!("--map-principal '{name}=USER'")).collect();
-    Err(Error::Unconfirmed(format!(
+    Err(ImportError::Unconfirmed(format!(
         "it names principals of the source: confirm their accounts with {}",
         options.join(" ")
     )))
@@ -69,9 +69,9 @@ fn sort(value: &mut Value) {
 }
 
 /// A bucket policy whose statements are a list of objects.
-pub(crate) struct Policy(Value);
+pub(crate) struct ImportPolicy(Value);
 
-impl Policy {
+impl ImportPolicy {
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let mut policy: Value = serde_json::from_str(text).unwrap_or_default();
         let statements = items(&policy["Statement"]).to_vec();
@@ -80,7 +80,7 @@ impl Policy {
             other => other.is_null() && statement.is_object(),
         };
         if !policy.is_object() || !statements.iter().all(is_statement) {
-            return Err(Error::Unsupported("it is not a policy document".to_owned()));
+            return Err(ImportError::Unsupported("it is not a policy document".to_owned()));
         }
         policy["Statement"] = statements.into();
         Ok(Self(policy))
@@ -122,7 +122,7 @@ impl Policy {
     }
 
     /// Translates all of the policy or none of it, because dropping a part could widen access.
-    pub(crate) fn translate(mut self, principals: &Principals, is_minio: bool) -> Result<Self> {
+    pub(crate) fn translate(mut self, principals: &PrincipalMap, is_minio: bool) -> Result<Self> {
         let mut unmapped = BTreeSet::new();
         for statement in self.0["Statement"].as_array_mut().into_iter().flatten() {
             check_supported(statement)?;
@@ -150,8 +150,9 @@ impl Policy {
 
 /// Finds the usual reasons for which the destination refuses a statement, and those that would change its meaning.
 fn check_supported(statement: &Value) -> Result<()> {
-    let refuse =
-        |what: String| Err(Error::Unsupported(format!("{what}: set a policy yourself, and use --keep policy")));
+    let refuse = |reason: String| {
+        Err(ImportError::Unsupported(format!("{reason}: set a policy yourself, and use --keep policy")))
+    };
     let text = statement.to_string().to_ascii_lowercase();
     if text.contains("aws:username") || text.contains("aws:userid") {
         return refuse("it depends on user names or ids, which mean other accounts here".to_owned());
@@ -172,13 +173,13 @@ fn check_supported(statement: &Value) -> Result<()> {
         .map_or(Ok(()), |key| refuse(format!("the condition key {key} is not supported")))
 }
 
-pub(crate) struct Acl {
+pub(crate) struct ImportAcl {
     pub(crate) owner: String,
     /// The permissions and grantees other than the owner.
     pub(crate) grants: BTreeSet<(String, String)>,
 }
 
-impl Acl {
+impl ImportAcl {
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let document = xml::parse(text, "AccessControlPolicy")?;
         let owner = xml::all(document.root(), "Owner").next().map_or("", |owner| xml::text(owner, "ID"));
@@ -191,9 +192,10 @@ impl Acl {
         Ok(Self { owner: owner.to_owned(), grants })
     }
 
-    /// The headers that set these grants, one per line, or `None` for the private ACL. `principals` translates the grantees.
-    pub(crate) fn text(&self, principals: Option<&Principals>) -> Result<Option<String>> {
-        let (mut headers, mut unmapped) = (Headers::new(), BTreeSet::new());
+    /// The headers that set these grants, one per line, or `None` for the private ACL. `principals` translates the
+    /// grantees.
+    pub(crate) fn text(&self, principals: Option<&PrincipalMap>) -> Result<Option<String>> {
+        let (mut headers, mut unmapped) = (SortedHeaderMap::new(), BTreeSet::new());
         for (permission, name) in &self.grants {
             let grantee = match principals.map_or(Some(name), |principals| principals.get(name)) {
                 _ if name == ALL_USERS => format!("uri=\"{name}\""),
@@ -217,8 +219,8 @@ mod tests {
     use super::*;
 
     fn translate(statement: &Value) -> Result<Option<String>> {
-        let principals = Principals::from([("old".to_owned(), "new".to_owned())]);
-        Ok(Policy::parse(&json!({ "Statement": statement }).to_string())?.translate(&principals, false)?.text())
+        let principals = PrincipalMap::from([("old".to_owned(), "new".to_owned())]);
+        Ok(ImportPolicy::parse(&json!({ "Statement": statement }).to_string())?.translate(&principals, false)?.text())
     }
 
     #[test]
@@ -226,7 +228,7 @@ mod tests {
         let mapped = translate(&json!({ "NotPrincipal": { "AWS": ["old", "*"] } }))?;
         assert_eq!(mapped.as_deref(), Some(r#"{"Statement":[{"NotPrincipal":{"AWS":["*","new"]}}]}"#));
         for principal in [json!({ "AWS": "new" }), json!({ "Service": "*" })] {
-            assert!(matches!(translate(&json!({ "Principal": principal })), Err(Error::Unconfirmed(_))));
+            assert!(matches!(translate(&json!({ "Principal": principal })), Err(ImportError::Unconfirmed(_))));
         }
         for statement in [
             json!({ "Resource": "arn:aws:s3:::b/${aws:username}/*" }),
@@ -234,7 +236,7 @@ mod tests {
             json!({ "Action": "admin:ServerInfo" }),
             json!({ "Condition": { "StringEquals": { "jwt:sub": "x" } } }),
         ] {
-            assert!(matches!(translate(&statement), Err(Error::Unsupported(_))), "{statement}");
+            assert!(matches!(translate(&statement), Err(ImportError::Unsupported(_))), "{statement}");
         }
         Ok(())
     }

@@ -9,9 +9,9 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b
 const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
 
 /// Lower-case names with their values, in the order in which they are signed.
-pub(crate) type Headers = std::collections::BTreeMap<String, String>;
+pub(crate) type SortedHeaderMap = std::collections::BTreeMap<String, String>;
 
-pub struct Credentials {
+pub struct SigV4Credentials {
     pub access_key: String,
     pub secret_key: String,
     pub session_token: Option<String>,
@@ -26,9 +26,9 @@ pub(crate) fn encode_path(text: &str) -> String {
     utf8_percent_encode(text, RESERVED_IN_PATH).to_string()
 }
 
-impl Credentials {
+impl SigV4Credentials {
     /// Signs all of `headers`, and adds those of the signature. The URL's query is in canonical form.
-    pub(crate) fn sign(&self, method: &str, url: &url::Url, headers: &mut Headers, payload: &str) {
+    pub(crate) fn sign(&self, method: &str, url: &url::Url, headers: &mut SortedHeaderMap, payload: &str) {
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
         let host = &url[url::Position::BeforeHost..url::Position::AfterPort];
         let token = self.session_token.as_deref().map(|token| ("x-amz-security-token", token));

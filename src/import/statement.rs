@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use ringmaster_domain::iam::{self, Action};
-use ringmaster_domain::rows::Pattern;
+use ringmaster_domain::rows::PolicyPattern;
 
 /// A value that may be one item or a list.
 pub(crate) fn items(value: &Value) -> &[Value] {
@@ -19,8 +19,8 @@ pub(crate) fn accounts(principal: &Value) -> impl Iterator<Item = &str> {
     items(principal.get("AWS").unwrap_or(principal)).iter().filter_map(Value::as_str)
 }
 
-pub(crate) fn action_pattern(action: &str) -> Option<Pattern> {
-    let syntax = iam::Syntax { wildcards: true, variables: false };
+pub(crate) fn action_pattern(action: &str) -> Option<PolicyPattern> {
+    let syntax = iam::PatternSyntax { wildcards: true, variables: false };
     iam::compile_pattern(action.to_ascii_lowercase().trim_start_matches("s3:"), syntax)
 }
 

@@ -1,4 +1,5 @@
-//! Copies one version. Its content is checked against the source's ETag before it is committed, wherever that is an MD5.
+//! Copies one version. Its content is checked against the source's ETag before it is committed, wherever that is an
+//! MD5.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,12 +7,12 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::{Body, Method, Response};
 use tokio::time::{sleep, timeout};
 
-use crate::endpoint::{Request, header};
-use crate::error::{Error, Result, Side};
-use crate::job::Job;
-use crate::journal::Record;
-use crate::listing::{NULL, Version};
-use crate::object::{Properties, check_unchanged, unreadable};
+use crate::endpoint::{S3ClientRequest, header};
+use crate::error::{ImportError, ImportSide, Result};
+use crate::job::ImportJob;
+use crate::journal::JournalVersionRecord;
+use crate::listing::{ListedS3Version, NULL};
+use crate::object::{VersionProperties, check_unchanged, unreadable};
 use crate::plan::new_record;
 use crate::xml;
 use ringmaster_platform::hashing::Md5Hasher;
@@ -33,36 +34,37 @@ const CHECKSUMS: [&str; 5] = [
     "x-amz-checksum-sha256",
 ];
 
-pub(crate) struct Transfer<'a> {
-    pub(crate) job: &'a Job<'a>,
+pub(crate) struct VersionTransfer<'a> {
+    pub(crate) job: &'a ImportJob<'a>,
     pub(crate) key: &'a str,
-    pub(crate) version: &'a Version,
+    pub(crate) version: &'a ListedS3Version,
     /// The key's latest version at the destination.
-    pub(crate) follows: Option<&'a Version>,
+    pub(crate) follows: Option<&'a ListedS3Version>,
     pub(crate) receipt: u64,
 }
 
-/// Aborts the multipart upload that a failed or interrupted transfer of this key has left, because it counts against the quota.
-pub(crate) async fn abort_upload(job: &Job<'_>, key: &str) -> Result<()> {
+/// Aborts the multipart upload that a failed or interrupted transfer of this key has left, because it counts against
+/// the quota.
+pub(crate) async fn abort_upload(job: &ImportJob<'_>, key: &str) -> Result<()> {
     let Some(id) = job.journal.borrow().upload(key) else { return Ok(()) };
     job.destination.optional(&job.request(Method::DELETE, key).query("uploadId", &id)).await?;
     job.journal.borrow_mut().put_upload(key, None)
 }
 
 fn length(response: &Response) -> Result<u64> {
-    let missing = |_| Error::Unsupported("the source sent it without a Content-Length".to_owned());
+    let missing = |_| ImportError::Unsupported("the source sent it without a Content-Length".to_owned());
     header(response, "content-length").parse().map_err(missing)
 }
 
-fn damaged() -> Error {
-    Error::Differs("the content that the source sent does not match its size, ETag or checksum".to_owned())
+fn damaged() -> ImportError {
+    ImportError::Differs("the content that the source sent does not match its size, ETag or checksum".to_owned())
 }
 
-impl Transfer<'_> {
+impl VersionTransfer<'_> {
     /// Returns the version as the destination has stored it.
-    pub(crate) async fn run(&self) -> Result<Version> {
+    pub(crate) async fn run(&self) -> Result<ListedS3Version> {
         let Self { job, key, version, .. } = *self;
-        let mut record = Record { listed: version.listed, receipt: self.receipt, ..new_record(version) };
+        let mut record = JournalVersionRecord { listed: version.listed, receipt: self.receipt, ..new_record(version) };
         let stored = if version.is_marker {
             job.journal.borrow_mut().put(key, record)?;
             let request = job.request(Method::DELETE, key).header(ORIGIN, self.origin(""));
@@ -73,27 +75,28 @@ impl Transfer<'_> {
         } else {
             self.single(&mut record).await
         };
-        let here = match stored {
+        let dest = match stored {
             Ok(response) => {
                 let id = if version.is_null { NULL } else { header(&response, "x-amz-version-id") };
-                Version { id: id.into(), ..version.clone() }
+                ListedS3Version { id: id.into(), ..version.clone() }
             }
             // An earlier attempt may have succeeded without a response.
             Err(error) if error.status() == 412 || (error.code() == "NoSuchKey" && key.ends_with('/')) => {
-                let latest = job.lister(Side::Destination).latest(key).await?;
-                if latest.as_ref().map(Version::identity) == self.follows.map(Version::identity) {
-                    // Only the receipt can have caused the refusal. It stands in for the identity of the erased version.
-                    job.journal.borrow_mut().put(key, Record { here: Some(self.receipt), ..record })?;
-                    return Err(Error::Conflict("it was deleted here".to_owned()));
+                let latest = job.lister(ImportSide::Destination).latest(key).await?;
+                if latest.as_ref().map(ListedS3Version::identity) == self.follows.map(ListedS3Version::identity) {
+                    // Only the receipt can have caused the refusal. It stands in for the identity of the erased
+                    // version.
+                    job.journal.borrow_mut().put(key, JournalVersionRecord { here: Some(self.receipt), ..record })?;
+                    return Err(ImportError::Conflict("it was deleted here".to_owned()));
                 }
                 let latest = latest.filter(|latest| latest.content() == record.content);
-                latest.ok_or_else(|| Error::Conflict("it was changed here during the import".to_owned()))?
+                latest.ok_or_else(|| ImportError::Conflict("it was changed here during the import".to_owned()))?
             }
             Err(error) if error.code() == "BadDigest" => return Err(damaged()),
             Err(error) => return Err(error),
         };
-        job.journal.borrow_mut().put(key, Record { here: Some(here.identity()), ..record })?;
-        Ok(here)
+        job.journal.borrow_mut().put(key, JournalVersionRecord { here: Some(dest.identity()), ..record })?;
+        Ok(dest)
     }
 
     fn source_parts(&self) -> u64 {
@@ -117,18 +120,18 @@ impl Transfer<'_> {
         )
     }
 
-    fn read(&self, method: Method) -> Request {
-        self.job.version_request(Side::Source, method, self.key, self.version)
+    fn read(&self, method: Method) -> S3ClientRequest {
+        self.job.version_request(ImportSide::Source, method, self.key, self.version)
     }
 
     /// Records the intent to store the version.
-    fn begin(&self, record: &mut Record, properties: &Properties) -> Result<()> {
-        self.job.admit(properties)?;
+    fn begin(&self, record: &mut JournalVersionRecord, properties: &VersionProperties) -> Result<()> {
+        self.job.check_importable(properties)?;
         record.baseline = Some(properties.baseline());
         self.job.journal.borrow_mut().put(self.key, *record)
     }
 
-    async fn single(&self, record: &mut Record) -> Result<Response> {
+    async fn single(&self, record: &mut JournalVersionRecord) -> Result<Response> {
         let _stream =
             if self.version.size > MAX_BUFFERED_BYTES { Some(self.job.streams.acquire().await) } else { None };
         let (mut backoff, mut is_md5) = (self.job.source.backoff(), true);
@@ -154,7 +157,7 @@ impl Transfer<'_> {
         }
     }
 
-    fn put(&self, properties: &Properties, response: &Response, is_md5: bool) -> Request {
+    fn put(&self, properties: &VersionProperties, response: &Response, is_md5: bool) -> S3ClientRequest {
         let mut put = self.job.request(Method::PUT, self.key).headers(properties.headers());
         // The checksum of a multipart object ends in its number of parts, and is not that of the content.
         let mut checksums = CHECKSUMS.into_iter().map(|name| (name, header(response, name)));
@@ -171,8 +174,8 @@ impl Transfer<'_> {
     }
 
     /// Sends the body of `response` as that of `put`, once.
-    async fn relay(&self, put: Request, mut response: Response) -> Result<Response> {
-        let Job { source, destination, progress, .. } = self.job;
+    async fn relay(&self, put: S3ClientRequest, mut response: Response) -> Result<Response> {
+        let ImportJob { source, destination, progress, .. } = self.job;
         let length = length(&response)?;
         if length <= MAX_BUFFERED_BYTES {
             let body = source.read(&mut response, MAX_BUFFERED_BYTES as usize).await?;
@@ -204,7 +207,7 @@ impl Transfer<'_> {
         }
     }
 
-    async fn multipart(&self, record: &mut Record) -> Result<Response> {
+    async fn multipart(&self, record: &mut JournalVersionRecord) -> Result<Response> {
         let Self { job, key, version, .. } = *self;
         let properties = job.source_properties(key, version).await?;
         self.begin(record, &properties)?;
@@ -213,7 +216,7 @@ impl Transfer<'_> {
                 header(&first, "x-amz-mp-parts-count") == self.source_parts().to_string()
                     && length(&first)? < version.size
             }
-            Err(Error::Refused { .. }) => false,
+            Err(ImportError::Refused { .. }) => false,
             Err(error) => return Err(error),
         };
         let suffix = if properties.is_encrypted && self.md5().is_some() { "-1" } else { "" };
@@ -262,7 +265,7 @@ impl Transfer<'_> {
     }
 
     /// Returns the part's MD5 and its length.
-    async fn send_part(&self, get: Request, put: Request) -> Result<(String, u64)> {
+    async fn send_part(&self, get: S3ClientRequest, put: S3ClientRequest) -> Result<(String, u64)> {
         let _stream = self.job.streams.acquire().await;
         let mut backoff = self.job.source.backoff();
         loop {
@@ -271,7 +274,7 @@ impl Transfer<'_> {
                 check_unchanged(self.version, &response)?;
                 let length = length(&response)?;
                 let stored = self.relay(put.clone(), response).await?;
-                Ok::<_, Error>((header(&stored, "etag").trim_matches('"').to_owned(), length))
+                Ok::<_, ImportError>((header(&stored, "etag").trim_matches('"').to_owned(), length))
             };
             match attempt.await {
                 Err(error) => backoff.after(error).await?,

@@ -2,13 +2,15 @@
 
 use roxmltree::{Document, Node};
 
-use crate::error::{Error, Result};
+use crate::error::{ImportError, Result};
 
 /// Parses a document whose root element is `root`, so that a web page is never mistaken for an empty listing.
 pub(crate) fn parse<'a>(text: &'a str, root: &str) -> Result<Document<'a>> {
     let document = Document::parse(text).ok().filter(|document| document.root_element().tag_name().name() == root);
     document.ok_or_else(|| {
-        Error::Unsupported(format!("the response is not the S3 document {root}: check that the URL is an S3 endpoint"))
+        ImportError::Unsupported(format!(
+            "the response is not the S3 document {root}: check that the URL is an S3 endpoint"
+        ))
     })
 }
 

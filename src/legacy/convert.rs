@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use ringmaster_domain::path::MAX_COMPONENTS;
-use ringmaster_domain::rows::{self as new, DOOMED, NO_PARENT};
+use ringmaster_domain::rows::{self as new, NO_PARENT, REAP_PARENT};
 use ringmaster_domain::{ContentId, Fault, FileId, LockSeed, ReadStore, Store, Table};
 use ringmaster_types::record::Record as NewRecord;
 use ringmaster_types::record::declare::record;
@@ -245,7 +245,7 @@ impl Converter<'_> {
         let old::Entry { file_id, parent, name, owner, created_at, modified_at, kind } = entry;
         let kind = match kind {
             old::EntryKind::Directory(old::Extent { components, bytes }) => {
-                new::EntryKind::Directory(new::Span { components, bytes })
+                new::EntryKind::Directory(new::SubtreeSpan { components, bytes })
             }
             old::EntryKind::File(content) => {
                 self.content(file_id, &content)?;
@@ -304,7 +304,7 @@ impl Converter<'_> {
             let placement = new::Placement { at: id.start(), copy_id: replica.copy_id };
             self.set(Table::Placements, &keys::placement(replica.server_id, content.blob_id), &placement.to_bytes())?;
         }
-        let layout = new::Layout::One(new::Extent {
+        let layout = new::ContentLayout::One(new::Extent {
             blob_id: content.blob_id,
             size: content.size,
             sha256: content.sha256,
@@ -340,7 +340,7 @@ impl Converter<'_> {
         }
         let mut directory = entry.parent;
         for _ in 0..=MAX_COMPONENTS {
-            if directory == NO_PARENT || directory == DOOMED {
+            if directory == NO_PARENT || directory == REAP_PARENT {
                 break;
             }
             let key = keys::entry(directory);
@@ -362,7 +362,7 @@ impl Converter<'_> {
 }
 
 fn name_row(entry: &new::Entry, filled: bool) -> (Table, Vec<u8>, Vec<u8>) {
-    let table = if filled || entry.parent == DOOMED { Table::Names } else { Table::Bare };
+    let table = if filled || entry.parent == REAP_PARENT { Table::Names } else { Table::Bare };
     (table, keys::name(entry.parent, &entry.name), Number(entry.file_id.0).to_bytes())
 }
 

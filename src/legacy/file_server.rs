@@ -1,5 +1,5 @@
-//! Upgrades a file server's configuration. It used to name the cluster secret and the nodes' HTTP ports, and now names a
-//! join token and their peer ports. The server converts its blobs itself, once it has a token.
+//! Upgrades a file server's configuration. It used to name the cluster secret and the nodes' HTTP ports, and now names
+//! a join token and their peer ports. The server converts its blobs itself, once it has a token.
 
 use std::fs::{self, Metadata};
 use std::io::Write as _;
@@ -41,8 +41,8 @@ impl Configuration {
         Some(local::folder_of(&self.path).join(name))
     }
 
-    /// Stores the join token beside the secret, with the secret's owner and mode, and replaces the configuration. Returns
-    /// the paths of the token and of the old configuration. It may be interrupted at any point and repeated.
+    /// Stores the join token beside the secret, with the secret's owner and mode, and replaces the configuration.
+    /// Returns the paths of the token and of the old configuration. It may be interrupted at any point and repeated.
     ///
     /// # Errors
     /// When the configuration names no secret, or a file cannot be written.
@@ -73,8 +73,8 @@ impl Configuration {
     }
 }
 
-/// A name beside the secret that no file has. A token admits one server, and configurations of the same name in different
-/// folders may share the secret.
+/// A name beside the secret that no file has. A token admits one server, and configurations of the same name in
+/// different folders may share the secret.
 fn unused_token_name(folder: &Path, secret: &Path, stem: &str) -> anyhow::Result<PathBuf> {
     let suffixes = std::iter::once(String::new()).chain((2..=MAX_TOKENS).map(|number| format!("-{number}")));
     let mut names = suffixes.map(|suffix| secret.with_file_name(format!("{stem}{suffix}.join-token")));

@@ -4,10 +4,10 @@
 //! Start with [`convert_rows`], which both backups and nodes use. `node` upgrades a stopped node's data directory, and
 //! `file_server` upgrades a file server's configuration. `docs/operate/upgrading.md` is the operator's guide.
 //!
-//! The nodes of a stopped cluster are at different log positions, and each is upgraded without the others. They still end
-//! up with identical replicas, because a converted state depends only on the old state, and because each unapplied log
-//! entry becomes a [`converted_entry`] that leads from one converted state to the next. Log ids and votes stay as they
-//! are, so Raft alone decides which of those entries are committed.
+//! The nodes of a stopped cluster are at different log positions, and each is upgraded without the others. They still
+//! end up with identical replicas, because a converted state depends only on the old state, and because each unapplied
+//! log entry becomes a [`converted_entry`] that leads from one converted state to the next. Log ids and votes stay as
+//! they are, so Raft alone decides which of those entries are committed.
 
 mod convert;
 pub mod converted_entry;

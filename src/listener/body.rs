@@ -13,31 +13,31 @@ use tokio::time::{Instant, Sleep};
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::admission::{InFlightRequest, Lease};
-use ringmaster_trust::simulated::Received;
+use super::admission::{BodyGuard, ConnectionLease};
+use ringmaster_trust::simulated::SimulatedBody;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
 /// A request body that fails if it arrives too slowly. An unauthenticated client must keep up a minimum rate; an
 /// authenticated one may pause. Time counts only while the handler waits for the next frame.
-pub struct Arriving {
-    body: Source,
-    lease: Lease,
-    in_hand: Option<InFlightRequest>,
+pub struct TimedRequestBody {
+    body: RequestBodySource,
+    lease: ConnectionLease,
+    guard: Option<BodyGuard>,
     /// Notifies the response body when this body ends or is dropped.
-    ends: Option<DropGuard>,
+    finished: Option<DropGuard>,
     /// Total time spent waiting for the client, excluding the current wait.
     waited: Duration,
     bytes: u64,
-    waits: Option<(Instant, Pin<Box<Sleep>>)>,
+    wait: Option<(Instant, Pin<Box<Sleep>>)>,
 }
 
-enum Source {
+enum RequestBodySource {
     Socket(Incoming),
-    Simulated(Box<Received>),
+    Simulated(Box<SimulatedBody>),
 }
 
-impl Source {
+impl RequestBodySource {
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         match self {
             Self::Socket(body) => Pin::new(body).poll_frame(cx).map_err(Into::into),
@@ -60,78 +60,78 @@ impl Source {
     }
 }
 
-impl Arriving {
-    pub(super) fn new(body: Incoming, lease: Lease, in_hand: InFlightRequest) -> Self {
-        Self::of(Source::Socket(body), lease, in_hand)
+impl TimedRequestBody {
+    pub(super) fn new(body: Incoming, lease: ConnectionLease, guard: BodyGuard) -> Self {
+        Self::from_source(RequestBodySource::Socket(body), lease, guard)
     }
 
-    pub(super) fn simulated(body: Received, lease: Lease, in_hand: InFlightRequest) -> Self {
-        Self::of(Source::Simulated(Box::new(body)), lease, in_hand)
+    pub(super) fn simulated(body: SimulatedBody, lease: ConnectionLease, guard: BodyGuard) -> Self {
+        Self::from_source(RequestBodySource::Simulated(Box::new(body)), lease, guard)
     }
 
-    fn of(body: Source, lease: Lease, in_hand: InFlightRequest) -> Self {
-        let in_hand = Some(in_hand).filter(|_| !body.is_end_stream());
-        Self { body, lease, in_hand, ends: None, waited: Duration::ZERO, bytes: 0, waits: None }
+    fn from_source(body: RequestBodySource, lease: ConnectionLease, guard: BodyGuard) -> Self {
+        let guard = Some(guard).filter(|_| !body.is_end_stream());
+        Self { body, lease, guard, finished: None, waited: Duration::ZERO, bytes: 0, wait: None }
     }
 
     /// Cancels `finished` when the body ends or is dropped.
-    pub(super) fn telling(mut self, ends: CancellationToken) -> Self {
-        self.ends = Some(ends.drop_guard()).filter(|_| !self.body.is_end_stream());
+    pub(super) fn notify_on_end(mut self, finished: CancellationToken) -> Self {
+        self.finished = Some(finished.drop_guard()).filter(|_| !self.body.is_end_stream());
         self
     }
 
     /// How long to wait for the next frame.
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         let limits = self.lease.limits();
-        if !self.lease.is_strange() {
+        if !self.lease.is_unauthenticated() {
             return limits.pause;
         }
         let earned = Duration::from_secs(self.bytes / limits.slowest.max(1));
         (limits.slack + earned).saturating_sub(self.waited)
     }
 
-    fn came(&mut self) {
-        if let Some((since, _)) = self.waits.take() {
+    fn end_wait(&mut self) {
+        if let Some((since, _)) = self.wait.take() {
             self.waited += since.elapsed();
-            self.lease.waits(false);
+            self.lease.waiting(false);
         }
     }
 }
 
-impl Body for Arriving {
+impl Body for TimedRequestBody {
     type Data = Bytes;
     type Error = BoxError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         match self.body.poll_frame(cx) {
             Poll::Ready(Some(Ok(frame))) => {
-                self.came();
+                self.end_wait();
                 self.bytes += frame.data_ref().map_or(0, |bytes| bytes.len() as u64);
                 Poll::Ready(Some(Ok(frame)))
             }
             Poll::Ready(Some(Err(error))) => {
-                self.came();
-                self.ends = None;
+                self.end_wait();
+                self.finished = None;
                 Poll::Ready(Some(Err(error)))
             }
             Poll::Ready(None) => {
-                self.came();
-                (self.in_hand, self.ends) = (None, None);
+                self.end_wait();
+                (self.guard, self.finished) = (None, None);
                 Poll::Ready(None)
             }
             Poll::Pending => {
-                if self.waits.is_none() {
+                if self.wait.is_none() {
                     let now = Instant::now();
-                    let until = Box::pin(tokio::time::sleep_until(now + self.patience()));
-                    self.waits = Some((now, until));
-                    self.lease.waits(true);
+                    let timer = Box::pin(tokio::time::sleep_until(now + self.timeout()));
+                    self.wait = Some((now, timer));
+                    self.lease.waiting(true);
                 }
-                let Some((_, until)) = &mut self.waits else { return Poll::Pending };
-                ready!(until.as_mut().poll(cx));
-                let (strange, waited) = (self.lease.is_strange(), self.patience());
-                self.came();
-                self.lease.gives_up(if strange { "slow" } else { "paused" });
-                let text = if strange {
+                let Some((_, timer)) = &mut self.wait else { return Poll::Pending };
+                ready!(timer.as_mut().poll(cx));
+                let (unauthenticated, waited) = (self.lease.is_unauthenticated(), self.timeout());
+                self.end_wait();
+                self.lease.count_closed(if unauthenticated { "slow" } else { "paused" });
+                let text = if unauthenticated {
                     "it arrived too slowly: send it without pauses".to_owned()
                 } else {
                     format!("no data arrived for {} s", waited.as_secs())
@@ -150,32 +150,32 @@ impl Body for Arriving {
     }
 }
 
-impl Drop for Arriving {
+impl Drop for TimedRequestBody {
     fn drop(&mut self) {
-        self.came();
+        self.end_wait();
     }
 }
 
 /// A response body. The request counts as in flight until this body ends or is dropped.
-pub(super) struct Leaving<B> {
+pub(super) struct TrackedResponseBody<B> {
     body: B,
-    in_hand: Option<InFlightRequest>,
+    guard: Option<BodyGuard>,
 }
 
-impl<B: Body> Leaving<B> {
-    pub(super) fn new(body: B, in_hand: InFlightRequest) -> Self {
-        Self { body, in_hand: Some(in_hand) }
+impl<B: Body> TrackedResponseBody<B> {
+    pub(super) fn new(body: B, guard: BodyGuard) -> Self {
+        Self { body, guard: Some(guard) }
     }
 }
 
-impl<B: Body<Data = Bytes> + Unpin> Body for Leaving<B> {
+impl<B: Body<Data = Bytes> + Unpin> Body for TrackedResponseBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let polled = Pin::new(&mut self.body).poll_frame(cx);
         if matches!(polled, Poll::Ready(None)) {
-            self.in_hand = None;
+            self.guard = None;
         }
         polled
     }

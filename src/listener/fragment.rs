@@ -1,8 +1,9 @@
 //! Refuses a changing request whose target has a fragment, which RFC 9112 (section 3.2) does not allow.
 //!
-//! Hyper silently drops a fragment, so `DELETE /dav/notes/#old` would delete `/dav/notes/`, and no handler could tell. The `#` is
-//! therefore replaced with a byte that hyper rejects, and the client gets the response of [`rejection`](super::rejection).
-//! Only the first line after a response is examined, never a body. A pipelined request that arrives earlier is not examined.
+//! Hyper silently drops a fragment, so `DELETE /dav/notes/#old` would delete `/dav/notes/`, and no handler could tell.
+//! The `#` is therefore replaced with a byte that hyper rejects, and the client gets the response of
+//! [`rejection`](super::rejection). Only the first line after a response is examined, never a body. A pipelined request
+//! that arrives earlier is not examined.
 
 /// A control character, which no request target may contain.
 const INVALID: u8 = 0x7f;

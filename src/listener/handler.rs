@@ -12,14 +12,14 @@ use http::Request;
 use http_body::Body;
 use hyper::service::Service;
 
-use super::body::Arriving;
+use super::body::TimedRequestBody;
 
 pub(super) type RequestHandler =
-    Arc<dyn Fn(Request<Arriving>) -> BoxFuture<'static, Result<Response, Infallible>> + Send + Sync>;
+    Arc<dyn Fn(Request<TimedRequestBody>) -> BoxFuture<'static, Result<Response, Infallible>> + Send + Sync>;
 
 pub(super) fn boxed<S, B>(service: S) -> RequestHandler
 where
-    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
+    S: Service<Request<TimedRequestBody>, Response = Response<B>, Error = Infallible> + Send + Sync + 'static,
     S::Future: Send + 'static,
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<BoxError>,

@@ -22,51 +22,51 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use super::MOST_AT_ONCE;
-use super::admission::Lease;
-use super::body::{Arriving, Leaving};
+use super::MAX_HEADER_BYTES;
+use super::admission::ConnectionLease;
+use super::body::{TimedRequestBody, TrackedResponseBody};
 use super::handler::RequestHandler;
-use super::pace::Paced;
+use super::timeouts::TimeoutStream;
 
 /// Concurrent requests per connection. A browser opens a few dozen.
-const MOST_STREAMS: u32 = 64;
+const MAX_STREAMS: u32 = 64;
 /// The connection is closed if more streams than this are reset before they are accepted.
-const MOST_RESET_UNSEEN: usize = 20;
+const MAX_RESET_STREAMS: usize = 20;
 /// Limit on requests cancelled while being handled, minus those completed. A user who scrolls through pictures cancels
 /// about one page of them; an abusive client completes none.
-const MOST_CALLED_OFF: u32 = 128;
+const MAX_CANCELLED: u32 = 128;
 /// Bytes buffered per response until the client reads them.
-const MOST_UNSENT: usize = 64 * 1024;
+const MAX_SEND_BUFFER: usize = 64 * 1024;
 /// Flow control window of each stream and of the connection, in bytes. Enough for 100 Mbit/s at 80 ms.
 const WINDOW: u32 = 1024 * 1024;
 /// Maximum interval between checks for stalled responses.
-const LOOK: Duration = Duration::from_secs(1);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tracks the stalled responses and cancelled requests of one connection.
 #[derive(Default)]
-struct Desk {
+struct StreamTracker {
     /// For each response that waits for the client, the time when the wait began.
-    handed: Mutex<HashMap<u64, Instant>>,
-    next: AtomicU64,
-    called_off: AtomicU32,
+    unread: Mutex<HashMap<u64, Instant>>,
+    next_id: AtomicU64,
+    cancelled: AtomicU32,
 }
 
-impl Desk {
-    fn handed(&self) -> MutexGuard<'_, HashMap<u64, Instant>> {
-        self.handed.lock()
+impl StreamTracker {
+    fn unread(&self) -> MutexGuard<'_, HashMap<u64, Instant>> {
+        self.unread.lock()
     }
 
     /// Completes with the reason when the connection must close: a response has stalled, or too many requests were
     /// cancelled.
-    async fn wears_out(&self, lease: &Lease) -> &'static str {
+    async fn limit_exceeded(&self, lease: &ConnectionLease) -> &'static str {
         loop {
             let limits = lease.limits();
-            let patience = if lease.is_strange() { limits.stall } else { limits.pause };
-            tokio::time::sleep((patience / 2).clamp(Duration::from_millis(10), LOOK)).await;
-            if self.called_off.load(Ordering::Relaxed) > MOST_CALLED_OFF {
+            let timeout = if lease.is_unauthenticated() { limits.stall } else { limits.pause };
+            tokio::time::sleep((timeout / 2).clamp(Duration::from_millis(10), MAX_CHECK_INTERVAL)).await;
+            if self.cancelled.load(Ordering::Relaxed) > MAX_CANCELLED {
                 return "resets";
             }
-            if self.handed().values().any(|since| since.elapsed() > patience) {
+            if self.unread().values().any(|since| since.elapsed() > timeout) {
                 return "stalled";
             }
         }
@@ -74,15 +74,15 @@ impl Desk {
 }
 
 /// Counts a request as completed or cancelled when dropped.
-struct Work {
-    desk: Arc<Desk>,
+struct StreamGuard {
+    tracker: Arc<StreamTracker>,
     done: bool,
 }
 
-impl Drop for Work {
+impl Drop for StreamGuard {
     fn drop(&mut self) {
         let count = |before: u32| Some(if self.done { before.saturating_sub(1) } else { before.saturating_add(1) });
-        let _ = self.desk.called_off.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count);
+        let _ = self.tracker.cancelled.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count);
     }
 }
 
@@ -91,16 +91,16 @@ impl Drop for Work {
 ///
 /// It ends only after the request body has been read or discarded, as over HTTP/1.1. Some clients (such as curl 7.88)
 /// hang if the response ends first, and report an error if the rest of the request is reset.
-struct Taken<B> {
+struct Http2ResponseBody<B> {
     body: B,
-    desk: Arc<Desk>,
+    tracker: Arc<StreamTracker>,
     id: u64,
     /// Cancelled when the request body ends.
-    ends: CancellationToken,
-    waits: Pin<Box<WaitForCancellationFutureOwned>>,
+    request_ended: CancellationToken,
+    request_end_wait: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
-impl<B: Body<Data = Bytes> + Unpin> Body for Taken<B> {
+impl<B: Body<Data = Bytes> + Unpin> Body for Http2ResponseBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 
@@ -109,18 +109,18 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Taken<B> {
         let polled =
             if self.body.is_end_stream() { Poll::Ready(None) } else { Pin::new(&mut self.body).poll_frame(cx) };
         if matches!(polled, Poll::Ready(Some(Ok(_)))) {
-            self.desk.handed().insert(id, Instant::now());
+            self.tracker.unread().insert(id, Instant::now());
         } else {
-            self.desk.handed().remove(&id);
+            self.tracker.unread().remove(&id);
         }
         if matches!(polled, Poll::Ready(None)) {
-            ready!(self.waits.as_mut().poll(cx));
+            ready!(self.request_end_wait.as_mut().poll(cx));
         }
         polled
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream() && self.ends.is_cancelled()
+        self.body.is_end_stream() && self.request_ended.is_cancelled()
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -128,53 +128,60 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Taken<B> {
     }
 }
 
-impl<B> Drop for Taken<B> {
+impl<B> Drop for Http2ResponseBody<B> {
     fn drop(&mut self) {
-        self.desk.handed().remove(&self.id);
+        self.tracker.unread().remove(&self.id);
     }
 }
 
 /// Serves an HTTP/2 connection until it ends.
-pub(super) async fn hold(
+pub(super) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send,
-    lease: &Lease,
+    lease: &ConnectionLease,
     service: RequestHandler,
     stop: CancellationToken,
 ) {
-    let io = TokioIo::new(Paced::of_many(stream, lease.clone()));
-    let desk = Arc::new(Desk::default());
+    let io = TokioIo::new(TimeoutStream::multiplexed(stream, lease.clone()));
+    let tracker = Arc::new(StreamTracker::default());
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
-        let (arriving, leaving, alone) = lease.begin();
-        let ends = CancellationToken::new();
-        let mut request = request.map(|body| Arriving::new(body, lease.clone(), arriving).telling(ends.clone()));
-        lease.sign(&mut request, alone);
-        let answer = service(request);
-        let mut work = Work { desk: Arc::clone(&desk), done: false };
+        let (request_guard, response_guard, was_idle) = lease.begin_request();
+        let request_ended = CancellationToken::new();
+        let mut request = request
+            .map(|body| TimedRequestBody::new(body, lease.clone(), request_guard).notify_on_end(request_ended.clone()));
+        lease.annotate(&mut request, was_idle);
+        let response = service(request);
+        let mut guard = StreamGuard { tracker: Arc::clone(&tracker), done: false };
         async move {
-            let response = answer.await?;
-            work.done = true;
-            let (desk, id) = (Arc::clone(&work.desk), work.desk.next.fetch_add(1, Ordering::Relaxed));
-            let waits = Box::pin(ends.clone().cancelled_owned());
-            Ok::<_, Infallible>(response.map(|body| Taken { body: Leaving::new(body, leaving), desk, id, ends, waits }))
+            let response = response.await?;
+            guard.done = true;
+            let (tracker, id) = (Arc::clone(&guard.tracker), guard.tracker.next_id.fetch_add(1, Ordering::Relaxed));
+            let request_end_wait = Box::pin(request_ended.clone().cancelled_owned());
+            Ok::<_, Infallible>(response.map(|body| Http2ResponseBody {
+                body: TrackedResponseBody::new(body, response_guard),
+                tracker,
+                id,
+                request_ended,
+                request_end_wait,
+            }))
         }
     });
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
-        .max_concurrent_streams(MOST_STREAMS)
-        .max_pending_accept_reset_streams(MOST_RESET_UNSEEN)
-        .max_local_error_reset_streams(MOST_RESET_UNSEEN)
-        .max_header_list_size(MOST_AT_ONCE as u32)
-        .max_send_buf_size(MOST_UNSENT)
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_pending_accept_reset_streams(MAX_RESET_STREAMS)
+        .max_local_error_reset_streams(MAX_RESET_STREAMS)
+        .max_header_list_size(MAX_HEADER_BYTES as u32)
+        .max_send_buf_size(MAX_SEND_BUFFER)
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW);
     let mut connection = std::pin::pin!(builder.serve_connection(io, service));
     let mut stopping = false;
-    let ended = loop {
+    let result = loop {
         tokio::select! {
-            ended = connection.as_mut() => break ended,
-            why = desk.wears_out(lease) => {
-                lease.gives_up(why);
+            result = connection.as_mut() => break result,
+            reason = tracker.limit_exceeded(lease) => {
+                lease.count_closed(reason);
                 return;
             }
             () = stop.cancelled(), if !stopping => {
@@ -183,7 +190,7 @@ pub(super) async fn hold(
             }
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "connection failed");
     }
 }

@@ -1,11 +1,13 @@
-//! The HTTP listener behind every port, with its connection limits and timeouts. It knows no routes. Start with [`serve_on`].
+//! The HTTP listener behind every port, with its connection limits and timeouts. It knows no routes. Start with
+//! [`serve_on`].
 //!
 //! For each connection it asks the [`ConnectionLimiter`] for a slot, completes the TLS handshake, and passes each
 //! request to the router with the `ConnectionLease` in its extensions. The router authenticates the caller and reports
 //! that to the lease.
 //!
-//! When all slots are taken, a new connection evicts the unauthenticated one that has been silent longest. A real client
-//! authenticates within milliseconds, so silent connections cannot lock it out, as they could with a queue of permits.
+//! When all slots are taken, a new connection evicts the unauthenticated one that has been silent longest. A real
+//! client authenticates within milliseconds, so silent connections cannot lock it out, as they could with a queue of
+//! permits.
 //!
 //! Timeouts count only the time spent waiting for the peer: for request headers or for a response to be read
 //! (`timeouts`), and for a request body (`body`).
@@ -13,6 +15,7 @@
 mod admission;
 mod body;
 pub mod descriptors;
+mod extensions;
 mod fragment;
 mod handler;
 mod http2;
@@ -20,13 +23,12 @@ mod limits;
 mod metrics;
 pub mod monitoring;
 mod origin;
-mod pace;
 mod rejection;
 mod self_wake;
-mod sign;
 mod simulated;
 mod socket;
 mod switch;
+mod timeouts;
 mod tls;
 
 use std::convert::Infallible;
@@ -48,57 +50,58 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::admission::Gate;
-use self::admission::Held;
-pub use self::admission::{Block, Crowded, Lease, Who};
-pub use self::body::Arriving;
-use self::body::Leaving;
+pub use self::admission::ConnectionLimiter;
+use self::admission::ConnectionSlot;
+pub use self::admission::{AddressBlock, ClientKind, ConnectionLease, ConnectionLimitError};
+pub use self::body::TimedRequestBody;
+use self::body::TrackedResponseBody;
 use self::handler::RequestHandler;
-pub use self::limits::Limits;
-pub use self::limits::Purpose;
-pub use self::metrics::Counts;
-pub use self::origin::{Origin, Proxies};
-use self::pace::Paced;
-use self::socket::Bound;
-pub use self::socket::{Inlet, Socket};
-pub use self::switch::{Routes, switch};
-use self::tls::Kind;
-pub use self::tls::{Handshake, Tls};
+pub use self::limits::ListenerLimits;
+pub use self::limits::ListenerPurpose;
+pub use self::metrics::ListenerMetrics;
+pub use self::origin::{ClientOrigin, TrustedProxies};
+use self::socket::SocketKind;
+pub use self::socket::{ConnectionSender, ListenSocket};
+pub use self::switch::{RouteResolver, switch};
+use self::timeouts::TimeoutStream;
+use self::tls::ListenerTlsKind;
+pub use self::tls::{ListenerTls, TlsConfigSource};
 use ringmaster_platform::task;
-use ringmaster_trust::{Proven, ReadAhead};
+use ringmaster_trust::{AuthenticatedPeer, ReadAheadStream};
 use ringmaster_types::simulation::IS_POSSIBLE;
 
 /// Pause after a failed accept, usually for lack of file descriptors, so that evicted connections can release theirs.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 /// How long shutdown waits for aborted connections to end.
-const CUT_OFF: Duration = Duration::from_secs(2);
+const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Limit on the request line and headers. The longest path, percent-encoded, takes a fifth of it.
-const MOST_AT_ONCE: usize = 64 * 1024;
+const MAX_HEADER_BYTES: usize = 64 * 1024;
 /// The most bytes that hyper reads or queues for writing at once. A download that nobody reads holds this much.
 const MAX_BUFFER: usize = 128 * 1024;
 
-/// Serves until `stop`, then lets the requests in flight finish for `grace`. When it is dropped, all its connections end.
+/// Serves until `stop`, then lets the requests in flight finish for `grace`. When it is dropped, all its connections
+/// end.
 pub async fn serve_on<S, B>(
-    socket: Socket,
-    gate: Gate,
-    tls: Option<Tls>,
+    socket: ListenSocket,
+    limiter: ConnectionLimiter,
+    tls: Option<ListenerTls>,
     service: S,
     stop: CancellationToken,
     grace: Duration,
 ) where
-    S: Service<Request<Arriving>, Response = Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
+    S: Service<Request<TimedRequestBody>, Response = Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
     S::Future: Send + 'static,
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    serve_boxed(socket, gate, tls, handler::boxed(service), stop, grace).await;
+    serve_boxed(socket, limiter, tls, handler::boxed(service), stop, grace).await;
 }
 
 #[inline(never)]
 fn serve_boxed(
-    socket: Socket,
-    gate: Gate,
-    tls: Option<Tls>,
+    socket: ListenSocket,
+    limiter: ConnectionLimiter,
+    tls: Option<ListenerTls>,
     service: RequestHandler,
     stop: CancellationToken,
     grace: Duration,
@@ -108,40 +111,43 @@ fn serve_boxed(
         let abort = CancellationToken::new();
         let _abort_when_dropped = abort.clone().drop_guard();
         match socket.0 {
-            Bound::Tcp(mut source) => {
-                while let Some(accepted) = unless(&stop, source.accept()).await {
-                    let Some((stream, held)) = let_in(&gate, accepted).await else { continue };
+            SocketKind::Tcp(mut source) => {
+                while let Some(accepted) = unless_cancelled(&stop, source.accept()).await {
+                    let Some((stream, slot)) = admit_connection(&limiter, accepted).await else { continue };
                     let (service, stop, abort, tls) = (service.clone(), stop.clone(), abort.clone(), tls.clone());
                     task::spawn(connections.track_future(async move {
-                        let connection = pin!(greet(stream, held.lease(), tls, service, stop));
-                        until_cut(held.lease(), &abort, connection).await;
+                        let connection = pin!(serve_connection(stream, slot.lease(), tls, service, stop));
+                        until_evicted(slot.lease(), &abort, connection).await;
                     }));
                 }
             }
-            Bound::Simulated { mut requests, .. } if IS_POSSIBLE => {
-                while let Some(Some(incoming)) = unless(&stop, requests.recv()).await {
-                    let Some(held) = gate.admit(incoming.from) else { continue };
+            SocketKind::Simulated { mut requests, .. } if IS_POSSIBLE => {
+                while let Some(Some(incoming)) = unless_cancelled(&stop, requests.recv()).await {
+                    let Some(slot) = limiter.admit(incoming.from) else { continue };
                     let (service, abort, tls) = (service.clone(), abort.clone(), tls.clone());
                     task::spawn(connections.track_future(async move {
-                        let connection = pin!(simulated::hold(incoming, held.lease(), tls, service));
-                        until_cut(held.lease(), &abort, connection).await;
+                        let connection = pin!(simulated::serve(incoming, slot.lease(), tls, service));
+                        until_evicted(slot.lease(), &abort, connection).await;
                     }));
                 }
             }
-            Bound::Simulated { .. } => {}
+            SocketKind::Simulated { .. } => {}
         }
         connections.close();
         if tokio::time::timeout(grace, connections.wait()).await.is_err() {
-            tracing::warn!(listener = gate.name(), "aborting requests that did not finish before the shutdown timeout");
+            tracing::warn!(
+                listener = limiter.name(),
+                "aborting requests that did not finish before the shutdown timeout"
+            );
             abort.cancel();
             // A task that is blocked on a disk does not notice the abort.
-            _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
+            _ = tokio::time::timeout(ABORT_TIMEOUT, connections.wait()).await;
         }
     })
 }
 
 /// `None` once `stop` is cancelled, even if `work` is ready.
-async fn unless<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Option<T> {
+async fn unless_cancelled<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;
         () = stop.cancelled() => None,
@@ -150,83 +156,98 @@ async fn unless<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> O
 }
 
 /// Runs a connection until it ends, loses its slot or is aborted.
-async fn until_cut(lease: &Lease, abort: &CancellationToken, connection: Pin<&mut impl Future<Output = ()>>) {
-    unless(abort, unless(&lease.cut(), connection)).await;
+async fn until_evicted(
+    lease: &ConnectionLease,
+    abort: &CancellationToken,
+    connection: Pin<&mut impl Future<Output = ()>>,
+) {
+    unless_cancelled(abort, unless_cancelled(&lease.evicted(), connection)).await;
 }
 
-async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> Option<(TcpStream, Held)> {
+async fn admit_connection(
+    limiter: &ConnectionLimiter,
+    accepted: io::Result<(TcpStream, SocketAddr)>,
+) -> Option<(TcpStream, ConnectionSlot)> {
     let (stream, from) = match accepted {
         Ok(accepted) => accepted,
         Err(error) => {
-            gate.make_room();
-            tracing::warn!(listener = gate.name(), %error, "cannot accept a connection");
+            limiter.free_descriptors();
+            tracing::warn!(listener = limiter.name(), %error, "cannot accept a connection");
             tokio::time::sleep(ACCEPT_PAUSE).await;
             return None;
         }
     };
     // Otherwise a small response waits up to 40 ms for the acknowledgement of the previous one.
     if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(listener = gate.name(), %error, "a connection closed immediately");
+        tracing::debug!(listener = limiter.name(), %error, "a connection closed immediately");
         return None;
     }
-    Some((stream, gate.admit(from)?))
+    Some((stream, limiter.admit(from)?))
 }
 
 /// Completes the TLS handshake, if any, and serves the connection.
-async fn greet(stream: TcpStream, lease: &Lease, tls: Option<Tls>, service: RequestHandler, stop: CancellationToken) {
+async fn serve_connection(
+    stream: TcpStream,
+    lease: &ConnectionLease,
+    tls: Option<ListenerTls>,
+    service: RequestHandler,
+    stop: CancellationToken,
+) {
     match tls {
-        None => hold(stream, None, lease, service, stop).await,
+        None => serve_http1(stream, None, lease, service, stop).await,
         // A simulated process has no TCP socket.
-        Some(Tls(Kind::Simulated { .. })) => {}
-        Some(Tls(Kind::Real(handshake))) => {
-            let Some(stream) = tls::unless_plain(stream, lease).await else { return };
-            let Some((stream, proven)) = tls::accept(ReadAhead::new(stream), lease, &handshake).await else { return };
+        Some(ListenerTls(ListenerTlsKind::Simulated { .. })) => {}
+        Some(ListenerTls(ListenerTlsKind::Real(handshake))) => {
+            let Some(stream) = tls::reject_plain_http(stream, lease).await else { return };
+            let Some((stream, peer)) = tls::accept(ReadAheadStream::new(stream), lease, &handshake).await else {
+                return;
+            };
             // A certificate of this cluster authenticates the connection.
-            if proven.is_some()
-                && let Err(crowded) = lease.is_of(Who::Member)
+            if peer.is_some()
+                && let Err(crowded) = lease.authenticate(ClientKind::Member)
             {
                 tracing::warn!(?crowded, "no connection slot for a cluster member: this is a bug");
             }
             if tls::is_http2(&stream) {
-                return http2::hold(stream, lease, service, stop).await;
+                return http2::serve(stream, lease, service, stop).await;
             }
-            hold(stream, proven, lease, service, stop).await;
+            serve_http1(stream, peer, lease, service, stop).await;
         }
     }
 }
 
 /// Serves an HTTP/1.1 connection until it ends. `peer` is added to the extensions of each request.
-async fn hold(
+async fn serve_http1(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send,
-    proven: Option<Proven>,
-    lease: &Lease,
+    peer: Option<AuthenticatedPeer>,
+    lease: &ConnectionLease,
     service: RequestHandler,
     stop: CancellationToken,
 ) {
-    let io = TokioIo::new(Paced::new(stream, lease.clone()));
+    let io = TokioIo::new(TimeoutStream::new(stream, lease.clone()));
     let service = service_fn(|request: Request<hyper::body::Incoming>| {
-        let (arriving, leaving, alone) = lease.begin();
-        let mut request = request.map(|body| Arriving::new(body, lease.clone(), arriving));
-        lease.sign(&mut request, alone);
-        if let Some(proven) = &proven {
-            request.extensions_mut().insert(proven.clone());
+        let (request_guard, response_guard, was_idle) = lease.begin_request();
+        let mut request = request.map(|body| TimedRequestBody::new(body, lease.clone(), request_guard));
+        lease.annotate(&mut request, was_idle);
+        if let Some(peer) = &peer {
+            request.extensions_mut().insert(peer.clone());
         }
-        let answer = service(request);
-        async move { answer.await.map(|response| response.map(|body| Leaving::new(body, leaving))) }
+        let response = service(request);
+        async move { response.await.map(|response| response.map(|body| TrackedResponseBody::new(body, response_guard))) }
     });
     let mut builder = http1::Builder::new();
     // `TimeoutStream` enforces the header timeout, because it can distinguish an idle connection from incomplete
     // headers.
-    builder.header_read_timeout(None).max_header_size(MOST_AT_ONCE).max_buf_size(MAX_BUFFER);
+    builder.header_read_timeout(None).max_header_size(MAX_HEADER_BYTES).max_buf_size(MAX_BUFFER);
     let mut connection = pin!(builder.serve_connection(io, service));
-    let ended = tokio::select! {
-        ended = self_wake::absorb(connection.as_mut()) => ended,
+    let result = tokio::select! {
+        result = self_wake::absorb(connection.as_mut()) => result,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(listener = lease.listener(), from = %lease.from(), %error, "connection failed");
     }
 }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::descriptors;
-use ringmaster_config::{Connections, FileServerConfig};
+use ringmaster_config::{ConnectionsSection, FileServerConfig};
 
 /// How far a body may lag behind the minimum rate, to allow for a slow start or a few lost packets.
 const SLACK: Duration = Duration::from_secs(10);
 
 /// A listener's connection limits and timeouts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct ListenerLimits {
     /// Maximum number of connections.
     pub total: usize,
     /// Maximum number of unauthenticated connections.
@@ -39,7 +39,7 @@ pub struct Limits {
 
 /// A listener's role, which determines its share of the file descriptors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
+pub enum ListenerPurpose {
     /// The users' port of a directory node.
     Users,
     /// A directory node's port for other cluster members.
@@ -50,10 +50,10 @@ pub enum Purpose {
     Monitoring,
 }
 
-impl Limits {
+impl ListenerLimits {
     /// Returns the limits for a file server.
     pub fn of_file_server(config: &FileServerConfig) -> Self {
-        Self::new(Purpose::Blobs, &config.connections)
+        Self::new(ListenerPurpose::Blobs, &config.connections)
     }
 
     /// Divides these limits among `servers` servers, so that none can take the connections of the others.
@@ -61,20 +61,20 @@ impl Limits {
     #[must_use]
     pub fn share(&self, servers: usize) -> Self {
         let Self { total, strangers, per_address, per_user, reserved, .. } =
-            Self::of_total((self.total / servers.max(1)).max(64).min(self.total));
+            Self::from_total((self.total / servers.max(1)).max(64).min(self.total));
         Self { total, strangers, per_address, per_user, reserved, ..self.clone() }
     }
 
-    pub(crate) fn of_monitoring() -> Self {
-        Self::for_descriptors(Purpose::Monitoring, descriptors::allowed())
+    pub(crate) fn for_monitoring() -> Self {
+        Self::for_descriptors(ListenerPurpose::Monitoring, descriptors::allowed())
     }
 
     /// Returns the configured limits. Without a configured maximum, the file descriptor limit determines it.
     #[doc(hidden)]
-    pub fn new(purpose: Purpose, configured: &Connections) -> Self {
+    pub fn new(purpose: ListenerPurpose, configured: &ConnectionsSection) -> Self {
         let mut limits = Self::for_descriptors(purpose, descriptors::allowed());
-        if let Some(most) = configured.max {
-            limits = Self::of_total(usize::try_from(most).unwrap_or(usize::MAX));
+        if let Some(max) = configured.max {
+            limits = Self::from_total(usize::try_from(max).unwrap_or(usize::MAX));
         }
         Self {
             head: configured.head,
@@ -89,19 +89,19 @@ impl Limits {
     /// A directory node's databases get half of its file descriptors. Users get a quarter of the rest, because each may
     /// need two more connections to file servers. Members get two quarters, because every file server connects. A file
     /// server opens up to two files per connection.
-    pub(crate) fn for_descriptors(purpose: Purpose, allowed: u64) -> Self {
-        let (part, most) = match purpose {
-            Purpose::Users => (allowed / 8, 16_384),
-            Purpose::Peers => (allowed / 4, 4_096),
-            Purpose::Blobs => (allowed / 4, 8_192),
+    pub(crate) fn for_descriptors(purpose: ListenerPurpose, allowed: u64) -> Self {
+        let (part, max) = match purpose {
+            ListenerPurpose::Users => (allowed / 8, 16_384),
+            ListenerPurpose::Peers => (allowed / 4, 4_096),
+            ListenerPurpose::Blobs => (allowed / 4, 8_192),
             // Only a few clients connect, and rarely.
-            Purpose::Monitoring => (allowed / 16, 128),
+            ListenerPurpose::Monitoring => (allowed / 16, 128),
         };
-        Self::of_total(usize::try_from(part.clamp(64, most)).unwrap_or(usize::MAX))
+        Self::from_total(usize::try_from(part.clamp(64, max)).unwrap_or(usize::MAX))
     }
 
     /// Derives the other limits from `total`. The shares are estimates, well above the needs of a legitimate client.
-    fn of_total(total: usize) -> Self {
+    fn from_total(total: usize) -> Self {
         Self {
             total,
             strangers: (total / 2).max(1),
@@ -118,10 +118,10 @@ impl Limits {
     }
 }
 
-impl Default for Limits {
+impl Default for ListenerLimits {
     /// Returns the limits for a directory node's peer port.
     fn default() -> Self {
-        Self::for_descriptors(Purpose::Peers, descriptors::allowed())
+        Self::for_descriptors(ListenerPurpose::Peers, descriptors::allowed())
     }
 }
 
@@ -130,14 +130,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_shells_descriptors_are_enough_for_all_listeners() {
-        let users = Limits::for_descriptors(Purpose::Users, 1024);
-        let peers = Limits::for_descriptors(Purpose::Peers, 1024);
+    fn default_descriptor_limit_suffices_for_all_listeners() {
+        let users = ListenerLimits::for_descriptors(ListenerPurpose::Users, 1024);
+        let peers = ListenerLimits::for_descriptors(ListenerPurpose::Peers, 1024);
         assert_eq!((users.total, users.strangers, users.per_address), (128, 64, 32));
-        let watchers = Limits::for_descriptors(Purpose::Monitoring, 1024);
+        let monitoring = ListenerLimits::for_descriptors(ListenerPurpose::Monitoring, 1024);
         // The databases get half. For each user connection, the node opens up to two of its own.
-        assert!(512 + users.total + peers.total + watchers.total < 1024, "{users:?} {peers:?} {watchers:?}");
-        let blobs = Limits::for_descriptors(Purpose::Blobs, 1024);
-        assert!(3 * blobs.total + watchers.total < 1024, "{blobs:?}");
+        assert!(512 + users.total + peers.total + monitoring.total < 1024, "{users:?} {peers:?} {monitoring:?}");
+        let blobs = ListenerLimits::for_descriptors(ListenerPurpose::Blobs, 1024);
+        assert!(3 * blobs.total + monitoring.total < 1024, "{blobs:?}");
     }
 }

@@ -12,11 +12,11 @@ use ipnet::IpNet;
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";
 /// Limit on the hops that are examined, longer than any real chain of proxies.
-const MOST_HOPS: usize = 32;
+const MAX_HOPS: usize = 32;
 
 /// The client's address and scheme. Every request has this in its extensions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Origin {
+pub struct ClientOrigin {
     /// The address of the client, or of the last known hop.
     pub address: IpAddr,
     /// Whether the client used HTTPS, if a trusted proxy has reported it.
@@ -25,9 +25,9 @@ pub struct Origin {
 
 /// The proxies whose forwarding headers are trusted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Proxies(Vec<IpNet>);
+pub struct TrustedProxies(Vec<IpNet>);
 
-impl Proxies {
+impl TrustedProxies {
     pub fn new(trusted: &[IpNet]) -> Self {
         Self(trusted.to_vec())
     }
@@ -37,20 +37,20 @@ impl Proxies {
         self.0.iter().any(|net| net.contains(&address))
     }
 
-    pub(super) fn origin(&self, peer: IpAddr, headers: &HeaderMap) -> Origin {
+    pub(super) fn origin(&self, peer: IpAddr, headers: &HeaderMap) -> ClientOrigin {
         let peer = peer.to_canonical();
-        let mut origin = Origin { address: peer, https: None };
+        let mut origin = ClientOrigin { address: peer, https: None };
         if !self.trusts(peer) {
             return origin;
         }
-        let listed = self.client(peer, x_forwarded_for(headers));
+        let from_xff = self.client(peer, x_forwarded_for(headers));
         let (hops, protos) = forwarded(headers);
-        let told = self.client(peer, hops);
-        origin.address = match (listed, told) {
+        let from_forwarded = self.client(peer, hops);
+        origin.address = match (from_xff, from_forwarded) {
             // A proxy that sets only one of the two headers passes the other on from the client. It is unknown which
             // one is forged.
-            (Some(listed), Some(told)) if listed != told => peer,
-            (listed, told) => listed.or(told).unwrap_or(peer),
+            (Some(from_xff), Some(from_forwarded)) if from_xff != from_forwarded => peer,
+            (from_xff, from_forwarded) => from_xff.or(from_forwarded).unwrap_or(peer),
         };
         let proto = headers.get_all(FORWARDED_PROTO).iter().next_back().and_then(|value| value.to_str().ok());
         let proto = proto.and_then(|list| list.rsplit(',').next()).map(str::trim).or(protos.last().map(String::as_str));
@@ -69,7 +69,7 @@ impl Proxies {
             return None;
         }
         let mut last = peer;
-        for hop in hops.into_iter().rev().take(MOST_HOPS) {
+        for hop in hops.into_iter().rev().take(MAX_HOPS) {
             let Some(hop) = hop else { break };
             last = hop.to_canonical();
             if !self.trusts(last) {
@@ -119,8 +119,8 @@ mod tests {
     use super::*;
     use ringmaster_testkit::fuzz::try_bytes;
 
-    fn proxies() -> Proxies {
-        Proxies::new(&["10.0.0.0/8".parse().expect("a net"), "fd00::1/128".parse().expect("a net")])
+    fn proxies() -> TrustedProxies {
+        TrustedProxies::new(&["10.0.0.0/8".parse().expect("a net"), "fd00::1/128".parse().expect("a net")])
     }
 
     fn origin(peer: &str, headers: &[(&'static str, &'static str)]) -> String {
@@ -135,7 +135,7 @@ mod tests {
     const FWD: &str = "forwarded";
 
     #[test]
-    fn the_rightmost_address_that_is_no_proxys_counts() {
+    fn uses_rightmost_untrusted_address() {
         for (peer, headers, from) in [
             ("192.0.2.7", &[(XFF, "203.0.113.9")][..], "192.0.2.7"),
             ("10.0.0.1", &[], "10.0.0.1"),
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_spoken_to_the_proxy_is_the_proxys_word() {
+    fn takes_scheme_only_from_trusted_proxy() {
         let https = |peer: [u8; 4], name: &'static str, value: &'static str| {
             let map = HeaderMap::from_iter([(name.parse().expect("a name"), value.parse().expect("a value"))]);
             proxies().origin(peer.into(), &map).https
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_that_are_bent() {
+    fn fuzz_headers() {
         let valid = ["203.0.113.9, 10.0.0.1", "for=203.0.113.9;proto=https, for=\"[fd00::1]:80\"", "[fd00::1]:80"];
         let proxies = proxies();
         try_bytes(&valid, |bytes| {

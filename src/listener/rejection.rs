@@ -6,34 +6,34 @@
 
 use bytes::Bytes;
 
-use super::admission::Lease;
+use super::admission::ConnectionLease;
 use ringmaster_protocol::api::REQUEST_ID;
 use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
-    Unreadable,
+pub(super) enum HeaderRejection {
+    Malformed,
     TooLong,
     /// The client sent plain HTTP to a TLS port.
-    Plain,
+    PlainHttp,
 }
 
-impl Refusal {
+impl HeaderRejection {
     /// Recognizes hyper's own error response in outgoing bytes.
-    pub(super) fn of(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn detect(bytes: &[u8]) -> Option<Self> {
         let has = |text: &[u8]| bytes.windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
-        let refusal = match bytes.strip_prefix(b"HTTP/1.1 ")?.get(..4)? {
-            b"400 " => Self::Unreadable,
+        let rejection = match bytes.strip_prefix(b"HTTP/1.1 ")?.get(..4)? {
+            b"400 " => Self::Malformed,
             b"414 " | b"431 " => Self::TooLong,
             _ => return None,
         };
-        (bytes.ends_with(b"\r\n\r\n") && has(b"\r\ncontent-length: 0\r\n")).then_some(refusal)
+        (bytes.ends_with(b"\r\n\r\n") && has(b"\r\ncontent-length: 0\r\n")).then_some(rejection)
     }
 
     /// Builds the replacement response, with headers and body.
-    pub(super) fn page(self, lease: &Lease) -> Bytes {
+    pub(super) fn response(self, lease: &ConnectionLease) -> Bytes {
         let (code, detail) = match self {
-            Self::Unreadable => (
+            Self::Malformed => (
                 Code::InvalidRequest,
                 "the request is not valid HTTP: percent-encode special characters in the URL (a quote is %22), and \
                  send each header on its own line",
@@ -42,10 +42,10 @@ impl Refusal {
                 Code::HeadTooLarge,
                 "the request line and headers are too long: send fewer or shorter headers, or a shorter URL",
             ),
-            Self::Plain => (Code::InvalidRequest, "this port requires TLS: use https:// instead of http://"),
+            Self::PlainHttp => (Code::InvalidRequest, "this port requires TLS: use https:// instead of http://"),
         };
         // An unparsed request has no id, so the response and the log use the connection's.
-        let id = format!("{}-{}", lease.listener(), lease.number());
+        let id = format!("{}-{}", lease.listener(), lease.id());
         tracing::debug!(
             request_id = id,
             from = %lease.from(),
@@ -55,7 +55,7 @@ impl Refusal {
         let problem = Problem::new(code, detail, &id);
         let body = serde_json::to_string(&problem).unwrap_or_default();
         let reason = match self {
-            Self::Unreadable | Self::Plain => "Bad Request",
+            Self::Malformed | Self::PlainHttp => "Bad Request",
             Self::TooLong => "Request Header Fields Too Large",
         };
         Bytes::from(format!(
@@ -72,17 +72,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_of_hypers_own_is_told_from_ours() {
+    fn detects_only_hypers_own_responses() {
         let own = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\ndate: x\r\n\r\n";
-        assert_eq!(Refusal::of(own), Some(Refusal::Unreadable));
-        assert_eq!(Refusal::of(b"HTTP/1.1 431 X\r\ncontent-length: 0\r\n\r\n"), Some(Refusal::TooLong));
+        assert_eq!(HeaderRejection::detect(own), Some(HeaderRejection::Malformed));
+        assert_eq!(
+            HeaderRejection::detect(b"HTTP/1.1 431 X\r\ncontent-length: 0\r\n\r\n"),
+            Some(HeaderRejection::TooLong)
+        );
         for ours in [
             &b"HTTP/1.1 400 Bad Request\r\ncontent-length: 7\r\n\r\nproblem"[..],
             b"HTTP/1.1 204 No Content\r\ncontent-length: 0\r\n\r\n",
             b"HTTP/1.1 40",
             b"",
         ] {
-            assert_eq!(Refusal::of(ours), None);
+            assert_eq!(HeaderRejection::detect(ours), None);
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Keeps a connection on its thread when it wakes itself.
 //!
-//! hyper passes each frame of a body through a channel whose two ends are in the same task. Tokio treats a task that wakes itself
-//! as one that yields, and wakes another thread to take it over. That costs two context switches per frame.
+//! hyper passes each frame of a body through a channel whose two ends are in the same task. Tokio treats a task that
+//! wakes itself as one that yields, and wakes another thread to take it over. That costs two context switches per
+//! frame.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -18,12 +19,12 @@ const POLLING: u8 = 1;
 const WOKEN: u8 = 2;
 
 #[derive(Default)]
-struct Relay {
+struct WakeRelay {
     flags: AtomicU8,
     task: AtomicWaker,
 }
 
-impl Wake for Relay {
+impl Wake for WakeRelay {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
@@ -37,7 +38,7 @@ impl Wake for Relay {
 
 /// Runs `work`, and polls it again at once if it is woken during a poll.
 pub(super) async fn absorb<F: Future>(mut work: Pin<&mut F>) -> F::Output {
-    let relay = Arc::new(Relay::default());
+    let relay = Arc::new(WakeRelay::default());
     let waker = Waker::from(Arc::clone(&relay));
     poll_fn(|cx| {
         relay.task.register(cx.waker());
@@ -62,9 +63,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Wakes(AtomicUsize);
+    struct WakeCounter(AtomicUsize);
 
-    impl Wake for Wakes {
+    impl Wake for WakeCounter {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
@@ -73,7 +74,7 @@ mod tests {
     #[test]
     fn a_task_that_keeps_waking_itself_yields_only_at_the_limit() {
         for (self_wakes, is_ready) in [(MAX_POLLS - 1, true), (MAX_POLLS, false)] {
-            let (wakes, mut left) = (Arc::new(Wakes::default()), 0..self_wakes);
+            let (wakes, mut left) = (Arc::new(WakeCounter::default()), 0..self_wakes);
             let work = pin!(poll_fn(|cx| {
                 cx.waker().wake_by_ref();
                 left.next().map_or(Poll::Ready(()), |_| Poll::Pending)

@@ -3,31 +3,37 @@
 use http::{Method, Response, StatusCode, header};
 use http_body::Body;
 
-use super::admission::{Lease, Who};
-use super::body::{Arriving, Leaving};
+use super::admission::{ClientKind, ConnectionLease};
+use super::body::{TimedRequestBody, TrackedResponseBody};
 use super::handler::RequestHandler;
-use super::tls::{Kind, Tls};
-use ringmaster_platform::network::{self, Incoming};
-use ringmaster_trust::simulated::{self, Received, Rejection};
+use super::tls::{ListenerTls, ListenerTlsKind};
+use ringmaster_platform::network::{self, SimulatedRequest};
+use ringmaster_trust::simulated::{self, HandshakeRejection, SimulatedBody};
 
-pub(super) async fn hold(incoming: Incoming, lease: &Lease, tls: Option<Tls>, service: RequestHandler) {
-    let Incoming { mut request, mut respond, .. } = incoming;
-    if let Some(Tls(Kind::Simulated { credentials, allows_strangers })) = tls {
+pub(super) async fn serve(
+    incoming: SimulatedRequest,
+    lease: &ConnectionLease,
+    tls: Option<ListenerTls>,
+    service: RequestHandler,
+) {
+    let SimulatedRequest { mut request, mut respond, .. } = incoming;
+    if let Some(ListenerTls(ListenerTlsKind::Simulated { credentials, allows_anonymous: allows_strangers })) = tls {
         match simulated::accept(&mut request, &credentials, allows_strangers) {
             Ok(None) => {}
-            Ok(Some(proven)) => {
+            Ok(Some(peer)) => {
                 // Only users are ever refused a slot.
-                _ = lease.is_of(Who::Member);
-                request.extensions_mut().insert(proven);
+                _ = lease.authenticate(ClientKind::Member);
+                request.extensions_mut().insert(peer);
             }
-            Err(Rejection::ByClient(response)) => return drop(respond.send(*response)),
-            Err(Rejection::ByServer) => return lease.gives_up("handshake"),
+            Err(HandshakeRejection::ByClient(response)) => return drop(respond.send(*response)),
+            Err(HandshakeRejection::ByServer) => return lease.count_closed("handshake"),
         }
     }
     let is_head = request.method() == Method::HEAD;
-    let (arriving, leaving, alone) = lease.begin();
-    let mut request = request.map(|body| Arriving::simulated(Received::new(body), lease.clone(), arriving));
-    lease.sign(&mut request, alone);
+    let (request_guard, response_guard, was_idle) = lease.begin_request();
+    let mut request =
+        request.map(|body| TimedRequestBody::simulated(SimulatedBody::new(body), lease.clone(), request_guard));
+    lease.annotate(&mut request, was_idle);
     let (mut head, body) = tokio::select! {
         biased;
         Ok(response) = service(request) => response.into_parts(),
@@ -39,10 +45,10 @@ pub(super) async fn hold(incoming: Incoming, lease: &Lease, tls: Option<Tls>, se
             head.headers.entry(header::CONTENT_LENGTH).or_insert(length.into());
         }
         drop(body);
-        (network::Body::default(), None)
+        (network::HostNetworkBody::default(), None)
     } else {
-        let stall_timeout = if lease.is_strange() { lease.limits().stall } else { lease.limits().pause };
-        simulated::transmit(&mut head.headers, Leaving::new(body, leaving), stall_timeout)
+        let stall_timeout = if lease.is_unauthenticated() { lease.limits().stall } else { lease.limits().pause };
+        simulated::transmit(&mut head.headers, TrackedResponseBody::new(body, response_guard), stall_timeout)
     };
     if respond.send(Response::from_parts(head, body)).is_ok()
         && let Some(pump) = pump

@@ -7,31 +7,31 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
 use ringmaster_platform::host;
-use ringmaster_platform::network::Incoming;
+use ringmaster_platform::network::SimulatedRequest;
 
 /// How many connections wait for a server behind a switch, as in a listen queue. Further ones are closed.
 const BACKLOG: usize = 512;
 
 /// A bound port. Connections queue up until it is served.
 #[derive(Debug)]
-pub struct Socket(pub(super) Bound);
+pub struct ListenSocket(pub(super) SocketKind);
 
 #[derive(Debug)]
-pub(super) enum Bound {
-    Tcp(Source),
-    Simulated { port: u16, requests: mpsc::UnboundedReceiver<Incoming> },
+pub(super) enum SocketKind {
+    Tcp(TcpSource),
+    Simulated { port: u16, requests: mpsc::UnboundedReceiver<SimulatedRequest> },
 }
 
 /// The stream is not registered with a runtime, because its server may run on another one.
-type Handed = (std::net::TcpStream, SocketAddr);
+type RoutedConnection = (std::net::TcpStream, SocketAddr);
 
 #[derive(Debug)]
-pub(super) enum Source {
+pub(super) enum TcpSource {
     Listener(TcpListener),
-    Switch { port: u16, connections: mpsc::Receiver<Handed> },
+    Switch { port: u16, connections: mpsc::Receiver<RoutedConnection> },
 }
 
-impl Source {
+impl TcpSource {
     pub(super) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         match self {
             Self::Listener(listener) => listener.accept().await,
@@ -45,35 +45,35 @@ impl Source {
 
 /// Passes connections from a switch to one server. See [`ListenSocket::behind_switch`].
 #[derive(Clone, Debug)]
-pub struct Inlet(Queue);
+pub struct ConnectionSender(ConnectionQueue);
 
 #[derive(Clone, Debug)]
-enum Queue {
-    Tcp(mpsc::Sender<Handed>),
-    Simulated(mpsc::UnboundedSender<Incoming>),
+enum ConnectionQueue {
+    Tcp(mpsc::Sender<RoutedConnection>),
+    Simulated(mpsc::UnboundedSender<SimulatedRequest>),
 }
 
-impl Inlet {
-    pub(super) fn hand(&self, stream: std::net::TcpStream, from: SocketAddr) {
-        if let Queue::Tcp(queue) = &self.0 {
+impl ConnectionSender {
+    pub(super) fn send(&self, stream: std::net::TcpStream, from: SocketAddr) {
+        if let ConnectionQueue::Tcp(queue) = &self.0 {
             drop(queue.try_send((stream, from)));
         }
     }
 
-    pub(super) fn hand_simulated(&self, incoming: Incoming) {
-        if let Queue::Simulated(queue) = &self.0 {
+    pub(super) fn send_simulated(&self, incoming: SimulatedRequest) {
+        if let ConnectionQueue::Simulated(queue) = &self.0 {
             drop(queue.send(incoming));
         }
     }
 }
 
-impl From<TcpListener> for Socket {
+impl From<TcpListener> for ListenSocket {
     fn from(listener: TcpListener) -> Self {
-        Self(Bound::Tcp(Source::Listener(listener)))
+        Self(SocketKind::Tcp(TcpSource::Listener(listener)))
     }
 }
 
-impl Socket {
+impl ListenSocket {
     /// Registers the listener with the current runtime.
     ///
     /// # Errors
@@ -89,18 +89,21 @@ impl Socket {
     /// Outside the simulator.
     pub fn simulated(port: u16) -> io::Result<Self> {
         let host = host::current().ok_or_else(|| io::Error::other("the caller is not a simulated process"))?;
-        Ok(Self(Bound::Simulated { port, requests: host.network().listen(port) }))
+        Ok(Self(SocketKind::Simulated { port, requests: host.network().listen(port) }))
     }
 
     /// Creates the socket for one of the servers that share `port`. It accepts the connections passed to the returned
     /// sender.
-    pub fn behind_switch(port: u16) -> (Inlet, Self) {
+    pub fn behind_switch(port: u16) -> (ConnectionSender, Self) {
         if host::is_simulated() {
             let (queue, requests) = mpsc::unbounded_channel();
-            return (Inlet(Queue::Simulated(queue)), Self(Bound::Simulated { port, requests }));
+            return (
+                ConnectionSender(ConnectionQueue::Simulated(queue)),
+                Self(SocketKind::Simulated { port, requests }),
+            );
         }
         let (queue, connections) = mpsc::channel(BACKLOG);
-        (Inlet(Queue::Tcp(queue)), Self(Bound::Tcp(Source::Switch { port, connections })))
+        (ConnectionSender(ConnectionQueue::Tcp(queue)), Self(SocketKind::Tcp(TcpSource::Switch { port, connections })))
     }
 
     /// Moves the socket to the current runtime, so that it no longer depends on the one that created it.
@@ -109,7 +112,7 @@ impl Socket {
     /// As [`Self::from_std`].
     pub fn on_this_runtime(self) -> io::Result<Self> {
         match self.0 {
-            Bound::Tcp(Source::Listener(listener)) => Self::from_std(listener.into_std()?),
+            SocketKind::Tcp(TcpSource::Listener(listener)) => Self::from_std(listener.into_std()?),
             unregistered => Ok(Self(unregistered)),
         }
     }
@@ -118,8 +121,8 @@ impl Socket {
     /// As [`TcpListener::local_addr`].
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
-            Bound::Tcp(Source::Listener(listener)) => listener.local_addr(),
-            Bound::Tcp(Source::Switch { port, .. }) | Bound::Simulated { port, .. } => {
+            SocketKind::Tcp(TcpSource::Listener(listener)) => listener.local_addr(),
+            SocketKind::Tcp(TcpSource::Switch { port, .. }) | SocketKind::Simulated { port, .. } => {
                 Ok((Ipv4Addr::UNSPECIFIED, *port).into())
             }
         }

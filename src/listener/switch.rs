@@ -1,5 +1,5 @@
-//! One port for several servers. Each connection is handed, unread, to the server that its TLS ClientHello names, and that
-//! server completes the handshake with its own certificate and its own connection limits.
+//! One port for several servers. Each connection is handed, unread, to the server that its TLS ClientHello names, and
+//! that server completes the handshake with its own certificate and its own connection limits.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,12 +11,12 @@ use rustls::server::Acceptor;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
-use super::admission::Gate;
-use super::socket::{Bound, Inlet, Socket};
-use super::{let_in, unless, until_cut};
+use super::admission::ConnectionLimiter;
+use super::socket::{ConnectionSender, ListenSocket, SocketKind};
+use super::{admit_connection, unless_cancelled, until_evicted};
 use ringmaster_platform::task;
 use ringmaster_trust::is_route_name;
-use ringmaster_trust::simulated::Caller;
+use ringmaster_trust::simulated::SimulatedCaller;
 
 /// A member's ClientHello has a few hundred bytes.
 const MAX_HELLO_BYTES: usize = 4096;
@@ -25,43 +25,45 @@ const FIRST_POLL: Duration = Duration::from_millis(2);
 const MAX_POLL: Duration = Duration::from_millis(500);
 
 /// Finds the server for a route name, or for a caller that has sent none. Without a server the connection is closed.
-pub type Routes = Arc<dyn Fn(Option<&[u8]>) -> Option<Inlet> + Send + Sync>;
+pub type RouteResolver = Arc<dyn Fn(Option<&[u8]>) -> Option<ConnectionSender> + Send + Sync>;
 
 /// Routes connections until `stop`. `limiter` bounds those whose ClientHello has not arrived yet.
-pub async fn switch(socket: Socket, gate: Gate, routes: Routes, stop: CancellationToken) {
+pub async fn switch(socket: ListenSocket, limiter: ConnectionLimiter, routes: RouteResolver, stop: CancellationToken) {
     match socket.0 {
-        Bound::Tcp(mut source) => {
-            while let Some(accepted) = unless(&stop, source.accept()).await {
+        SocketKind::Tcp(mut source) => {
+            while let Some(accepted) = unless_cancelled(&stop, source.accept()).await {
                 let from = accepted.as_ref().ok().map(|(_, from)| *from);
-                let (Some((stream, held)), Some(from)) = (let_in(&gate, accepted).await, from) else { continue };
+                let (Some((stream, slot)), Some(from)) = (admit_connection(&limiter, accepted).await, from) else {
+                    continue;
+                };
                 let (routes, stop) = (Arc::clone(&routes), stop.clone());
                 task::spawn(async move {
-                    let lease = held.lease();
+                    let lease = slot.lease();
                     let routing = pin!(async {
                         let routed = tokio::time::timeout(lease.limits().head, route(stream, from, &routes)).await;
                         if !matches!(routed, Ok(Ok(()))) {
-                            lease.gives_up("handshake");
+                            lease.count_closed("handshake");
                         }
                     });
-                    until_cut(lease, &stop, routing).await;
+                    until_evicted(lease, &stop, routing).await;
                 });
             }
         }
-        Bound::Simulated { mut requests, .. } => {
-            while let Some(Some(incoming)) = unless(&stop, requests.recv()).await {
-                let name = incoming.request.extensions().get::<Caller>().and_then(Caller::route_name);
-                if let Some(inlet) = routes(name.as_deref()) {
-                    inlet.hand_simulated(incoming);
+        SocketKind::Simulated { mut requests, .. } => {
+            while let Some(Some(incoming)) = unless_cancelled(&stop, requests.recv()).await {
+                let name = incoming.request.extensions().get::<SimulatedCaller>().and_then(SimulatedCaller::route_name);
+                if let Some(sender) = routes(name.as_deref()) {
+                    sender.send_simulated(incoming);
                 }
             }
         }
     }
 }
 
-async fn route(stream: TcpStream, from: SocketAddr, routes: &Routes) -> io::Result<()> {
+async fn route(stream: TcpStream, from: SocketAddr, routes: &RouteResolver) -> io::Result<()> {
     let name = peek_route_name(&stream).await?;
-    if let Some(inlet) = routes(name.as_deref()) {
-        inlet.hand(stream.into_std()?, from);
+    if let Some(sender) = routes(name.as_deref()) {
+        sender.send(stream.into_std()?, from);
     }
     Ok(())
 }
@@ -98,11 +100,11 @@ mod tests {
 
     use super::*;
     use ringmaster_platform::clock::SharedClock;
-    use ringmaster_trust::{Credentials, Expected, Identity, route_name};
+    use ringmaster_trust::{ExpectedPeer, MemberCredentials, MemberIdentity, route_name};
     use ringmaster_types::{PublicKey, ServerUuid};
 
-    fn hello(expected: Expected) -> Vec<u8> {
-        let config = Credentials::new(PublicKey([1; 32]), SharedClock::system()).client(expected).unwrap();
+    fn hello(expected: ExpectedPeer) -> Vec<u8> {
+        let config = MemberCredentials::new(PublicKey([1; 32]), SharedClock::system()).client(expected).unwrap();
         let mut client = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
         let mut bytes = Vec::new();
         client.write_tls(&mut bytes).unwrap();
@@ -123,9 +125,9 @@ mod tests {
 
     #[tokio::test]
     async fn finds_the_route_name_in_a_split_client_hello() {
-        let named = hello(Expected::Member(Identity::FileServer(ServerUuid(7))));
+        let named = hello(ExpectedPeer::Member(MemberIdentity::FileServer(ServerUuid(7))));
         assert_eq!(name_in(&named).await, Some(route_name(ServerUuid(7))));
-        assert_eq!(name_in(&hello(Expected::AnyDirectory)).await, None);
+        assert_eq!(name_in(&hello(ExpectedPeer::AnyDirectory)).await, None);
         assert_eq!(name_in(b"GET /healthz HTTP/1.1\r\n\r\n").await, None);
     }
 }

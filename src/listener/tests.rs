@@ -10,11 +10,11 @@ use tokio::net::TcpListener;
 use super::*;
 use ringmaster_types::UserId;
 
-const SOON: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-fn limits() -> Limits {
+fn limits() -> ListenerLimits {
     let long = Duration::from_secs(60);
-    Limits {
+    ListenerLimits {
         total: 8,
         strangers: 6,
         per_address: 4,
@@ -29,25 +29,25 @@ fn limits() -> Limits {
     }
 }
 
-async fn start(limits: Limits) -> (SocketAddr, Gate, tokio::task::JoinHandle<()>) {
-    let gate = Gate::new("test", limits, Counts::default());
+async fn start(limits: ListenerLimits) -> (SocketAddr, ConnectionLimiter, tokio::task::JoinHandle<()>) {
+    let gate = ConnectionLimiter::new("test", limits, ListenerMetrics::default());
     let (address, served) = start_at(gate.clone()).await;
     (address, gate, served)
 }
 
 /// Starts an echo server. `/user/N` and `/member` authenticate the connection, and `/much` returns a large response.
-async fn start_at(gate: Gate) -> (SocketAddr, tokio::task::JoinHandle<()>) {
+async fn start_at(gate: ConnectionLimiter) -> (SocketAddr, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
-    let service = service_fn(|request: Request<Arriving>| async move {
-        let lease = request.extensions().get::<Lease>().expect("each request has its connection's").clone();
+    let service = service_fn(|request: Request<TimedRequestBody>| async move {
+        let lease = request.extensions().get::<ConnectionLease>().expect("each request has its connection's").clone();
         let path = request.uri().path().to_owned();
         let who = match path.strip_prefix("/user/") {
-            Some(user) => Who::User(UserId(user.parse().expect("a number"))),
-            None if path == "/member" => Who::Member,
-            None => Who::Stranger,
+            Some(user) => ClientKind::User(UserId(user.parse().expect("a number"))),
+            None if path == "/member" => ClientKind::Member,
+            None => ClientKind::Unauthenticated,
         };
-        let status = if who == Who::Stranger || lease.is_of(who).is_ok() { 200 } else { 429 };
+        let status = if who == ClientKind::Unauthenticated || lease.authenticate(who).is_ok() { 200 } else { 429 };
         let (status, body) = match request.into_body().collect().await {
             Ok(_) if path == "/much" => (200, Bytes::from(vec![0; 64 << 20])),
             Ok(body) => (status, body.to_bytes()),
@@ -57,7 +57,7 @@ async fn start_at(gate: Gate) -> (SocketAddr, tokio::task::JoinHandle<()>) {
         *response.status_mut() = http::StatusCode::from_u16(status).expect("a status");
         Ok::<_, Infallible>(response)
     });
-    let served = tokio::spawn(serve_on(listener.into(), gate, None, service, CancellationToken::new(), SOON));
+    let served = tokio::spawn(serve_on(listener.into(), gate, None, service, CancellationToken::new(), TIMEOUT));
     (address, served)
 }
 
@@ -76,7 +76,7 @@ async fn status(stream: &mut TcpStream) -> Option<u16> {
     let mut text = Vec::new();
     while !text.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
-        match tokio::time::timeout(SOON, stream.read(&mut byte)).await.expect("in time") {
+        match tokio::time::timeout(TIMEOUT, stream.read(&mut byte)).await.expect("in time") {
             Ok(1) => text.push(byte[0]),
             _ => return None,
         }
@@ -90,7 +90,7 @@ async fn status(stream: &mut TcpStream) -> Option<u16> {
     text.get(9..12).and_then(|status| status.parse().ok())
 }
 
-async fn ask(stream: &mut TcpStream, path: &str) -> Option<u16> {
+async fn get(stream: &mut TcpStream, path: &str) -> Option<u16> {
     let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n");
     stream.write_all(request.as_bytes()).await.ok()?;
     status(stream).await
@@ -98,31 +98,31 @@ async fn ask(stream: &mut TcpStream, path: &str) -> Option<u16> {
 
 async fn is_closed(stream: &mut TcpStream) -> bool {
     let mut byte = [0];
-    !matches!(tokio::time::timeout(SOON, stream.read(&mut byte)).await, Ok(Ok(1..)) | Err(_))
+    !matches!(tokio::time::timeout(TIMEOUT, stream.read(&mut byte)).await, Ok(Ok(1..)) | Err(_))
 }
 
 #[tokio::test]
-async fn the_newest_stranger_gets_the_place_of_the_one_who_is_silent_for_longest() {
+async fn new_connection_evicts_longest_silent_unauthenticated_one() {
     let (address, _, _served) = start(limits()).await;
     let mut silent = Vec::new();
     for at in 0..6 {
         silent.push(connect_from(address, ["127.0.0.2", "127.0.0.3"][at % 2]).await);
     }
     let mut own = connect(address).await;
-    assert_eq!(ask(&mut own, "/").await, Some(200));
+    assert_eq!(get(&mut own, "/").await, Some(200));
     assert!(is_closed(&mut silent[0]).await);
     // A connection that has just sent a request is evicted after all that have not.
     let mut other = connect(address).await;
     assert!(is_closed(&mut silent[1]).await);
-    assert_eq!(ask(&mut own, "/").await, Some(200));
-    assert_eq!(ask(&mut other, "/").await, Some(200));
+    assert_eq!(get(&mut own, "/").await, Some(200));
+    assert_eq!(get(&mut other, "/").await, Some(200));
 }
 
 #[tokio::test]
-async fn an_address_takes_places_from_itself() {
+async fn address_at_its_limit_evicts_its_own_connections() {
     let (address, _, _served) = start(limits()).await;
     let mut own = connect(address).await;
-    assert_eq!(ask(&mut own, "/").await, Some(200));
+    assert_eq!(get(&mut own, "/").await, Some(200));
     let mut flood = Vec::new();
     for _ in 0..20 {
         flood.push(connect_from(address, "127.0.0.2").await);
@@ -130,16 +130,16 @@ async fn an_address_takes_places_from_itself() {
     for silent in &mut flood[..16] {
         assert!(is_closed(silent).await);
     }
-    assert_eq!(ask(&mut own, "/").await, Some(200));
+    assert_eq!(get(&mut own, "/").await, Some(200));
 }
 
 #[tokio::test]
-async fn who_has_authenticated_keeps_his_place_and_members_find_one() {
+async fn authenticated_connections_survive_a_flood_and_members_connect() {
     let (address, _, _served) = start(limits()).await;
     let mut users = Vec::new();
     for user in 1..=4 {
         let mut stream = connect(address).await;
-        assert_eq!(ask(&mut stream, &format!("/user/{user}")).await, Some(200));
+        assert_eq!(get(&mut stream, &format!("/user/{user}")).await, Some(200));
         users.push(stream);
     }
     let mut flood = Vec::new();
@@ -149,22 +149,22 @@ async fn who_has_authenticated_keeps_his_place_and_members_find_one() {
     let mut members = Vec::new();
     for _ in 0..4 {
         let mut member = connect(address).await;
-        assert_eq!(ask(&mut member, "/member").await, Some(200));
+        assert_eq!(get(&mut member, "/member").await, Some(200));
         members.push(member);
     }
     for (user, stream) in (1..).zip(&mut users) {
-        assert_eq!(ask(stream, &format!("/user/{user}")).await, Some(200), "user {user}");
+        assert_eq!(get(stream, &format!("/user/{user}")).await, Some(200), "user {user}");
     }
     // Users and members now hold all slots, so the next connection is closed.
     assert!(is_closed(&mut connect(address).await).await);
 }
 
 #[tokio::test]
-async fn a_user_gets_no_more_than_his_part_and_loses_what_is_idle_first() {
+async fn per_user_limit_evicts_idle_connections_first() {
     let (address, _, _served) = start(limits()).await;
     let begun = |length: usize| format!("PUT /user/1 HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\n");
     let mut idle = connect(address).await;
-    assert_eq!(ask(&mut idle, "/user/1").await, Some(200));
+    assert_eq!(get(&mut idle, "/user/1").await, Some(200));
     let mut busy = Vec::new();
     for _ in 0..2 {
         let mut stream = connect(address).await;
@@ -173,7 +173,7 @@ async fn a_user_gets_no_more_than_his_part_and_loses_what_is_idle_first() {
     }
     assert!(is_closed(&mut idle).await);
     let mut more = connect(address).await;
-    assert_eq!(ask(&mut more, "/user/1").await, Some(429));
+    assert_eq!(get(&mut more, "/user/1").await, Some(429));
     for stream in &mut busy {
         stream.write_all(b"rest").await.expect("it is sent");
         assert_eq!(status(stream).await, Some(200));
@@ -181,9 +181,9 @@ async fn a_user_gets_no_more_than_his_part_and_loses_what_is_idle_first() {
 }
 
 #[tokio::test]
-async fn heads_and_bodies_of_strangers_must_come_in_time_and_who_is_known_may_pause() {
+async fn unauthenticated_requests_time_out_but_authenticated_ones_may_pause() {
     let short = Duration::from_millis(300);
-    let limits = Limits { head: short, slack: short, stall: short, per_user: 8, ..limits() };
+    let limits = ListenerLimits { head: short, slack: short, stall: short, per_user: 8, ..limits() };
     let (address, _, _served) = start(limits).await;
     let (mut silent, mut half) = (connect(address).await, connect(address).await);
     half.write_all(b"GET / HTTP/1.1\r\nhost:").await.expect("it is sent");
@@ -201,7 +201,7 @@ async fn heads_and_bodies_of_strangers_must_come_in_time_and_who_is_known_may_pa
     // buffered.
     tokio::time::sleep(4 * short).await;
     let mut rest = Vec::new();
-    let _ = tokio::time::timeout(SOON, unread.read_to_end(&mut rest)).await.expect("it ends");
+    let _ = tokio::time::timeout(TIMEOUT, unread.read_to_end(&mut rest)).await.expect("it ends");
     assert!(rest.len() < 64 << 20, "{} bytes came", rest.len());
 
     known.write_all(b"rest").await.expect("it is sent");
@@ -209,18 +209,18 @@ async fn heads_and_bodies_of_strangers_must_come_in_time_and_who_is_known_may_pa
 }
 
 #[tokio::test]
-async fn a_head_that_cannot_be_read_gets_a_problem() {
+async fn malformed_head_gets_a_problem_response() {
     let (address, _, _served) = start(limits()).await;
-    let long = format!("GET / HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "y".repeat(MOST_AT_ONCE));
+    let long = format!("GET / HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "y".repeat(MAX_HEADER_BYTES));
     for (head, start, code) in [
         ("GET /?name=\"quoted\" HTTP/1.1\r\nhost: x\r\n\r\n", "HTTP/1.1 400 ", "\"invalid_request\""),
         (long.as_str(), "HTTP/1.1 431 ", "\"head_too_large\""),
     ] {
         let mut stream = connect(address).await;
-        assert_eq!(ask(&mut stream, "/").await, Some(200));
+        assert_eq!(get(&mut stream, "/").await, Some(200));
         stream.write_all(head.as_bytes()).await.expect("it is sent");
         let mut answer = Vec::new();
-        let ended = tokio::time::timeout(SOON, stream.read_to_end(&mut answer)).await;
+        let ended = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut answer)).await;
         let answer = String::from_utf8_lossy(&answer);
         assert!(ended.is_ok(), "the connection stays: {answer}");
         assert!(
@@ -233,11 +233,16 @@ async fn a_head_that_cannot_be_read_gets_a_problem() {
 }
 
 #[tokio::test]
-async fn a_proxys_connection_is_whoevers_request_it_carries() {
-    let proxies = Proxies::new(&["127.0.0.1/32".parse().expect("a net")]);
-    let gate = Gate::behind(proxies, "test", Limits { total: 20, strangers: 16, ..limits() }, Counts::default());
+async fn proxy_connection_counts_for_the_client_of_its_request() {
+    let proxies = TrustedProxies::new(&["127.0.0.1/32".parse().expect("a net")]);
+    let gate = ConnectionLimiter::behind(
+        proxies,
+        "test",
+        ListenerLimits { total: 20, strangers: 16, ..limits() },
+        ListenerMetrics::default(),
+    );
     let (address, _served) = start_at(gate.clone()).await;
-    let ask = async |stream: &mut TcpStream, path: &str, from: &str| {
+    let get = async |stream: &mut TcpStream, path: &str, from: &str| {
         let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nx-forwarded-for: {from}\r\n\r\n");
         stream.write_all(request.as_bytes()).await.ok()?;
         status(stream).await
@@ -249,22 +254,22 @@ async fn a_proxys_connection_is_whoevers_request_it_carries() {
     }
     for (at, stream) in all.iter_mut().enumerate() {
         let from = format!("203.0.113.{}", at % 2);
-        assert_eq!(ask(stream, "/", &from).await, Some(200), "of each address as many as it may have");
+        assert_eq!(get(stream, "/", &from).await, Some(200), "of each address as many as it may have");
     }
     let mut more = connect(address).await;
-    assert_eq!(ask(&mut more, "/", "9.9.9.9, 203.0.113.0").await, Some(200));
+    assert_eq!(get(&mut more, "/", "9.9.9.9, 203.0.113.0").await, Some(200));
     assert!(is_closed(&mut all[0]).await, "an address takes places from itself, also behind a proxy");
-    assert_eq!(ask(&mut all[1], "/", "203.0.113.1").await, Some(200));
+    assert_eq!(get(&mut all[1], "/", "203.0.113.1").await, Some(200));
     // Only a proxy is trusted to name the client's address.
     let mut direct = connect_from(address, "127.0.0.2").await;
-    assert_eq!(ask(&mut direct, "/", "203.0.113.1").await, Some(200));
-    assert_eq!(ask(&mut all[3], "/", "203.0.113.1").await, Some(200));
+    assert_eq!(get(&mut direct, "/", "203.0.113.1").await, Some(200));
+    assert_eq!(get(&mut all[3], "/", "203.0.113.1").await, Some(200));
 
     // A user's request assigns the connection to that user, and an anonymous request makes it unauthenticated again.
-    let count = |what| gate.counts().open.get_or_create(&metrics::Of { listener: "test", what }).get();
+    let count = |what| gate.metrics().open.get_or_create(&metrics::ConnectionLabels { listener: "test", what }).get();
     let strangers = count("stranger");
-    assert_eq!(ask(&mut all[1], "/user/1", "203.0.113.1").await, Some(200));
+    assert_eq!(get(&mut all[1], "/user/1", "203.0.113.1").await, Some(200));
     assert_eq!((count("user"), count("stranger")), (1, strangers - 1));
-    assert_eq!(ask(&mut all[1], "/", "203.0.113.1").await, Some(200));
+    assert_eq!(get(&mut all[1], "/", "203.0.113.1").await, Some(200));
     assert_eq!((count("user"), count("stranger")), (0, strangers));
 }

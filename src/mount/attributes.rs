@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{FileAttr, FileType, INodeNo};
-use ringmaster_protocol::fs::{Inode, InodeKind, Posix, PosixChange};
+use ringmaster_protocol::fs::{InodeInfo, InodeKindName, PosixInfo, PosixUpdate};
 use rustix::process::{getegid, geteuid};
 use tokio::time::Instant;
 
@@ -16,12 +16,12 @@ const SET_UID: u32 = 0o4000;
 const IO_BYTES: u32 = 128 << 10;
 
 /// The uid and gid of entries without a stored owner: those of this process.
-static MOUNTER: LazyLock<(u32, u32)> = LazyLock::new(|| (geteuid().as_raw(), getegid().as_raw()));
+static DEFAULT_OWNER: LazyLock<(u32, u32)> = LazyLock::new(|| (geteuid().as_raw(), getegid().as_raw()));
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Attributes {
+pub(crate) struct InodeAttributes {
     pub file_id: u64,
-    pub posix: Posix,
+    pub posix: PosixInfo,
     pub size: u64,
     pub version: u64,
     pub origin: u64,
@@ -35,9 +35,9 @@ pub(crate) struct Attributes {
     pub as_of: Instant,
 }
 
-impl Attributes {
-    pub(crate) fn new(inode: &Inode, as_of: Instant) -> Self {
-        let Inode { file_id, posix, size, version, origin, writable, has_properties, .. } = *inode;
+impl InodeAttributes {
+    pub(crate) fn new(inode: &InodeInfo, as_of: Instant) -> Self {
+        let InodeInfo { file_id, posix, size, version, origin, writable, has_properties, .. } = *inode;
         let links = inode.subdirectories.and_then(|count| u32::try_from(count).ok()?.checked_add(2)).unwrap_or(1);
         Self { file_id, posix, size, version, origin, writable, has_properties, linked: true, links, as_of }
     }
@@ -47,7 +47,7 @@ impl Attributes {
     }
 
     pub(crate) fn is_directory(&self) -> bool {
-        self.posix.kind == InodeKind::Directory
+        self.posix.kind == InodeKindName::Directory
     }
 
     pub(crate) fn mode(&self) -> u32 {
@@ -63,12 +63,12 @@ impl Attributes {
     }
 
     pub(crate) fn gid(&self) -> u32 {
-        self.posix.gid.unwrap_or(MOUNTER.1)
+        self.posix.gid.unwrap_or(DEFAULT_OWNER.1)
     }
 
-    pub(crate) fn apply(&mut self, set: &PosixChange) {
+    pub(crate) fn apply(&mut self, set: &PosixUpdate) {
         let old = self.posix;
-        self.posix = Posix {
+        self.posix = PosixInfo {
             mode: set.mode.or(old.mode),
             uid: set.uid.or(old.uid),
             gid: set.gid.or(old.gid),
@@ -89,17 +89,17 @@ impl Attributes {
             ctime: to_time(self.posix.ctime_ns),
             crtime: UNIX_EPOCH,
             kind: match self.posix.kind {
-                InodeKind::File => FileType::RegularFile,
-                InodeKind::Directory => FileType::Directory,
-                InodeKind::Symlink => FileType::Symlink,
-                InodeKind::Fifo => FileType::NamedPipe,
-                InodeKind::Socket => FileType::Socket,
-                InodeKind::CharDevice => FileType::CharDevice,
-                InodeKind::BlockDevice => FileType::BlockDevice,
+                InodeKindName::File => FileType::RegularFile,
+                InodeKindName::Directory => FileType::Directory,
+                InodeKindName::Symlink => FileType::Symlink,
+                InodeKindName::Fifo => FileType::NamedPipe,
+                InodeKindName::Socket => FileType::Socket,
+                InodeKindName::CharDevice => FileType::CharDevice,
+                InodeKindName::BlockDevice => FileType::BlockDevice,
             },
             perm: (self.mode() & 0o7777) as u16,
             nlink: if self.linked { self.links } else { 0 },
-            uid: self.posix.uid.unwrap_or(MOUNTER.0),
+            uid: self.posix.uid.unwrap_or(DEFAULT_OWNER.0),
             gid: self.gid(),
             rdev: self.posix.rdev,
             blksize: IO_BYTES,

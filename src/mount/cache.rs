@@ -18,7 +18,7 @@ const PAGE: u64 = 4096;
 
 /// Identifies immutable data: a version of a file, or a state of a draft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Content {
+pub(crate) struct CacheContentKey {
     pub id: u64,
     pub is_draft: bool,
     pub version: u64,
@@ -27,27 +27,27 @@ pub(crate) struct Content {
 }
 
 /// A content and the number of a block in it.
-pub(crate) type BlockKey = (Content, u64);
+pub(crate) type BlockKey = (CacheContentKey, u64);
 
 #[derive(Default)]
-struct Stored {
+struct CachedBlockIndex {
     keys: HashSet<BlockKey>,
     /// The blocks and their sizes, oldest first.
     order: VecDeque<(BlockKey, u64)>,
     bytes: u64,
 }
 
-pub(crate) struct Cache {
+pub(crate) struct MountCache {
     folder: TempDir,
     /// Shows other mounts that the folder is in use.
     _lock: File,
     unsaved: PathBuf,
     pub limit: u64,
     dirty: AtomicU64,
-    stored: Mutex<Stored>,
+    stored: Mutex<CachedBlockIndex>,
 }
 
-impl Cache {
+impl MountCache {
     /// Creates this mount's folder, and removes the folders of mounts that were killed. Those hold no acknowledged
     /// data.
     pub(crate) fn open(base: &Path, limit: u64) -> io::Result<Self> {
@@ -63,7 +63,7 @@ impl Cache {
             }
         }
         let folder = TempDir::with_prefix_in(PREFIX, &base)?;
-        local::close_folder(folder.path())?;
+        local::make_folder_private(folder.path())?;
         let lock = local::create_private(&folder.path().join("lock"))?;
         lock.lock()?;
         // Create it now, because the disk may be full when it is needed.
@@ -77,7 +77,7 @@ impl Cache {
     }
 
     /// Moves a spool to the `unsaved` folder, which no mount cleans up, and writes its description beside it.
-    pub(crate) fn keep(&self, spool: NamedTempFile, name: &str, description: &str) -> io::Result<PathBuf> {
+    pub(crate) fn save_for_recovery(&self, spool: NamedTempFile, name: &str, description: &str) -> io::Result<PathBuf> {
         self.evict_to(0);
         local::make_folders(&self.unsaved, 0o700)?;
         let path = self.unsaved.join(name).with_extension("data");
@@ -142,7 +142,8 @@ impl Cache {
         }
     }
 
-    /// Removes the folder without waiting for the last reference, which the FUSE thread may hold until the process ends.
+    /// Removes the folder without waiting for the last reference, which the FUSE thread may hold until the process
+    /// ends.
     pub(crate) fn close(&self) {
         fs::remove_dir_all(&self.folder).ok();
     }

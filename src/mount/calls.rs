@@ -1,8 +1,8 @@
 //! Runs each request of the kernel as a task, and decides when a signal ends the caller's wait.
 //!
-//! Programs do not expect `EINTR` from a disk, and many receive signals all the time. An interrupted request therefore keeps
-//! its caller waiting through a failover, unless the signal asks the process to end. The work itself is never cancelled:
-//! it would leave a commit half done.
+//! Programs do not expect `EINTR` from a disk, and many receive signals all the time. An interrupted request therefore
+//! keeps its caller waiting through a failover, unless the signal asks the process to end. The work itself is never
+//! cancelled: it would leave a commit half done.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -19,40 +19,41 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Result;
 
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Longer than a failover.
-const GRACE: Duration = Duration::from_secs(10);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(crate) struct Call {
+pub(crate) struct FuseCall {
     pub pid: u32,
-    /// For the write-back of a mapped page, the process that probably waits for it. The kernel never interrupts such a request.
+    /// For the write-back of a mapped page, the process that probably waits for it. The kernel never interrupts such a
+    /// request.
     pub mapper: OnceLock<u32>,
     /// The caller has received a signal.
     pub interrupted: CancellationToken,
     abandoned: AtomicBool,
 }
 
-impl Call {
+impl FuseCall {
     /// Fails once the caller has been sent `EINTR`.
     pub(crate) fn check(&self) -> Result<()> {
         if self.abandoned.load(Relaxed) { Err(Errno::EINTR) } else { Ok(()) }
     }
 
-    async fn abandonment(&self, progress: &Progress) {
+    async fn until_abandoned(&self, progress: &UploadActivity) {
         let started = Instant::now();
         loop {
-            sleep(POLL).await;
-            let is_stuck = started.elapsed() >= GRACE && progress.is_stalled();
-            let is_over = if let Some(&mapper) = self.mapper.get() {
-                progress.is_stalled() && (is_asked_to_end(mapper) || (is_stuck && is_exiting(mapper)))
+            sleep(POLL_INTERVAL).await;
+            let is_stuck = started.elapsed() >= STALL_TIMEOUT && progress.is_stalled();
+            let should_abandon = if let Some(&mapper) = self.mapper.get() {
+                progress.is_stalled() && (has_termination_signal(mapper) || (is_stuck && is_exiting(mapper)))
             } else if self.interrupted.is_cancelled() {
-                is_stuck || is_asked_to_end(self.pid)
+                is_stuck || has_termination_signal(self.pid)
             } else {
                 // A process that closes its files on exit no longer receives signals.
                 is_stuck && is_exiting(self.pid)
             };
-            if is_over {
+            if should_abandon {
                 return self.abandoned.store(true, Relaxed);
             }
         }
@@ -61,39 +62,39 @@ impl Call {
 
 /// The time of the last successful upload, which distinguishes a long commit from an outage.
 #[derive(Default)]
-pub(crate) struct Progress(Mutex<Option<Instant>>);
+pub(crate) struct UploadActivity(Mutex<Option<Instant>>);
 
-impl Progress {
-    pub(crate) fn note(&self) {
+impl UploadActivity {
+    pub(crate) fn record(&self) {
         *self.0.lock() = Some(Instant::now());
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
-        self.0.lock().is_none_or(|at| at.elapsed() >= GRACE)
+        self.0.lock().is_none_or(|at| at.elapsed() >= STALL_TIMEOUT)
     }
 }
 
-pub(crate) struct Calls {
+pub(crate) struct FuseCallRunner {
     runtime: Handle,
-    progress: Arc<Progress>,
-    running: Mutex<HashMap<RequestId, Arc<Call>>>,
+    progress: Arc<UploadActivity>,
+    running: Mutex<HashMap<RequestId, Arc<FuseCall>>>,
 }
 
-impl Calls {
-    pub(crate) fn new(progress: Arc<Progress>) -> Arc<Self> {
+impl FuseCallRunner {
+    pub(crate) fn new(progress: Arc<UploadActivity>) -> Arc<Self> {
         Arc::new(Self { runtime: Handle::current(), progress, running: Mutex::default() })
     }
 
     pub(crate) fn spawn<T: Send, F>(
         self: &Arc<Self>,
         request: &Request,
-        work: impl FnOnce(Arc<Call>) -> F,
+        work: impl FnOnce(Arc<FuseCall>) -> F,
         reply: impl FnOnce(Result<T>) + Send + 'static,
     ) where
         F: Future<Output = Result<T>> + Send + 'static,
     {
         let (calls, id) = (self.clone(), request.request_id());
-        let call = Arc::new(Call { pid: request.pid(), ..Call::default() });
+        let call = Arc::new(FuseCall { pid: request.pid(), ..FuseCall::default() });
         self.running.lock().insert(id, call.clone());
         let mut work = Box::pin(work(call.clone()));
         let _runtime = self.runtime.enter();
@@ -101,7 +102,7 @@ impl Calls {
             reply(tokio::select! {
                 biased;
                 result = &mut work => result,
-                () = call.abandonment(&calls.progress) => Err(Errno::EINTR),
+                () = call.until_abandoned(&calls.progress) => Err(Errno::EINTR),
             });
             calls.running.lock().remove(&id);
             if call.check().is_err() {
@@ -118,7 +119,7 @@ impl Calls {
 }
 
 /// The kernel shows any fatal signal without a core dump as a pending `SIGKILL`.
-fn is_asked_to_end(pid: u32) -> bool {
+fn has_termination_signal(pid: u32) -> bool {
     let signals = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::ABORT, Signal::KILL, Signal::TERM];
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     status
@@ -128,8 +129,8 @@ fn is_asked_to_end(pid: u32) -> bool {
         .any(|pending| signals.iter().any(|signal| pending & (1 << (signal.as_raw() - 1)) != 0))
 }
 
-/// An exiting process has released its memory. `/proc/PID/stat` says so directly, but blocks while the process is in `exec`.
-/// Kernel threads, the children of process 2, never have memory.
+/// An exiting process has released its memory. `/proc/PID/stat` says so directly, but blocks while the process is in
+/// `exec`. Kernel threads, the children of process 2, never have memory.
 fn is_exiting(pid: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
     status.is_ok_and(|status| !status.contains("\nVmSize:") && !status.contains("\nPPid:\t2\n"))

@@ -6,23 +6,23 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringmaster_protocol::fs::{Edit, MAX_PATCH_RANGES, PosixChange};
+use ringmaster_protocol::fs::{EditParams, MAX_PATCH_RANGES, PosixUpdate};
 use tokio::time::Instant;
 
-use crate::cache::Cache;
-use crate::early::EarlyUpload;
-use crate::ranges::{Ranges, indexes, overlap};
-use crate::spool::Spool;
-use crate::uploader::{PATCH_BYTES, Uploader};
+use crate::cache::MountCache;
+use crate::early_upload::EarlyUpload;
+use crate::ranges::{ByteRangeSet, indexes, overlap};
+use crate::spool::WriteSpool;
+use crate::uploader::{PATCH_BYTES, PatchUploader};
 
 /// Bounds the memory for one file's ranges, and the patches of one commit.
 const MAX_RANGES: usize = 16_384;
 
 /// The first edit, and further ones that may follow it in any order.
-pub(crate) type Edits = (Edit, Vec<Edit>);
+pub(crate) type CommitEdits = (EditParams, Vec<EditParams>);
 
 #[derive(Clone, Copy)]
-pub(crate) enum Change<'a> {
+pub(crate) enum FileDataChange<'a> {
     Write(u64, &'a [u8]),
     Append(&'a [u8]),
     Truncate(u64),
@@ -33,39 +33,39 @@ pub(crate) enum Change<'a> {
     },
 }
 
-/// A file's uncommitted changes. They apply in the field order of [`Edit`], to the version that is current at the
+/// A file's uncommitted changes. They apply in the field order of [`EditParams`], to the version that is current at the
 /// commit.
-pub(crate) struct Dirty {
-    cache: Arc<Cache>,
+pub(crate) struct DirtyData {
+    cache: Arc<MountCache>,
     /// The smallest size that the file was truncated to.
     pub truncate: Option<u64>,
-    holes: Ranges,
-    written: Ranges,
+    holes: ByteRangeSet,
+    written: ByteRangeSet,
     extend: u64,
     appended: u64,
     /// Either the written bytes at their offsets, or the appended bytes from offset 0.
-    spool: Spool,
+    spool: WriteSpool,
     /// Bytes counted against the cache.
     charged: u64,
     early: Option<EarlyUpload>,
-    pub set: PosixChange,
+    pub set: PosixUpdate,
     pub writer: u64,
     pub since: Instant,
 }
 
-impl Dirty {
-    pub(crate) fn new(cache: Arc<Cache>) -> Self {
+impl DirtyData {
+    pub(crate) fn new(cache: Arc<MountCache>) -> Self {
         Self {
             cache,
             truncate: None,
-            holes: Ranges::default(),
-            written: Ranges::default(),
+            holes: ByteRangeSet::default(),
+            written: ByteRangeSet::default(),
             extend: 0,
             appended: 0,
-            spool: Spool::default(),
+            spool: WriteSpool::default(),
             charged: 0,
             early: None,
-            set: PosixChange::default(),
+            set: PosixUpdate::default(),
             writer: 0,
             since: Instant::now(),
         }
@@ -77,19 +77,21 @@ impl Dirty {
     }
 
     /// Whether the change can join this commit. Appended bytes have no offsets yet, so they mix with no later change.
-    pub(crate) fn admits(&self, change: Change<'_>) -> bool {
+    pub(crate) fn can_add(&self, change: FileDataChange<'_>) -> bool {
         let ranges = self.written.count() + self.holes.count();
         let fits = |data: &[u8]| self.charged == 0 || self.cache.dirty_bytes() + data.len() as u64 <= self.cache.limit;
         match change {
-            Change::Append(data) => ranges == 0 && self.appended + data.len() as u64 <= PATCH_BYTES && fits(data),
-            Change::Write(_, data) if !fits(data) => false,
+            FileDataChange::Append(data) => {
+                ranges == 0 && self.appended + data.len() as u64 <= PATCH_BYTES && fits(data)
+            }
+            FileDataChange::Write(_, data) if !fits(data) => false,
             _ => self.appended == 0 && ranges < MAX_RANGES,
         }
     }
 
-    pub(crate) fn apply(&mut self, change: Change<'_>) -> io::Result<()> {
+    pub(crate) fn apply(&mut self, change: FileDataChange<'_>) -> io::Result<()> {
         match change {
-            Change::Write(offset, data) => {
+            FileDataChange::Write(offset, data) => {
                 let (range, before) = (offset..offset + data.len() as u64, self.written.bytes());
                 self.early.iter_mut().for_each(|early| early.sent.remove(&range));
                 self.spool.write(&self.cache, offset, data)?;
@@ -98,18 +100,18 @@ impl Dirty {
                 self.written.insert(range);
                 self.charge(self.written.bytes() - before);
             }
-            Change::Append(data) => {
+            FileDataChange::Append(data) => {
                 self.spool.write(&self.cache, self.appended, data)?;
                 self.appended += data.len() as u64;
                 self.charge(data.len() as u64);
             }
-            Change::Truncate(size) => {
+            FileDataChange::Truncate(size) => {
                 (self.truncate, self.extend) = (Some(size.min(self.truncate.unwrap_or(size))), size);
                 self.early.take_if(|early| size < early.end);
                 self.written.remove(&(size..u64::MAX));
                 self.holes.remove(&(size..u64::MAX));
             }
-            Change::Allocate { zero, extend } => {
+            FileDataChange::Allocate { zero, extend } => {
                 self.extend = self.extend.max(extend);
                 self.early.iter_mut().for_each(|early| early.sent.remove(zero));
                 self.written.remove(zero);
@@ -119,8 +121,9 @@ impl Dirty {
         Ok(())
     }
 
-    /// Starts or continues the early upload if the written byte at `offset` belongs to a run that is too long for one patch.
-    pub(crate) fn upload_early(&mut self, uploader: &Uploader, file_id: u64, offset: u64) {
+    /// Starts or continues the early upload if the written byte at `offset` belongs to a run that is too long for one
+    /// patch.
+    pub(crate) fn upload_early(&mut self, uploader: &PatchUploader, file_id: u64, offset: u64) {
         let Some(run) = self.written.overlapping(&(offset..offset + 1)).next() else { return };
         // The commit applies a truncation to a nonzero size to the draft, where it would cut off uploaded data.
         if run.end - run.start <= PATCH_BYTES || self.truncate.is_some_and(|size| size > 0) {
@@ -145,8 +148,8 @@ impl Dirty {
 
     /// Returns the prefix of `range` that has to be read from the committed version.
     pub(crate) fn needed(&self, range: Range<u64>) -> Range<u64> {
-        let kept = overlap(&range, &(0..self.truncate.unwrap_or(u64::MAX)));
-        if self.written.contains(&kept) { 0..0 } else { kept }
+        let retained = overlap(&range, &(0..self.truncate.unwrap_or(u64::MAX)));
+        if self.written.contains(&retained) { 0..0 } else { retained }
     }
 
     /// Applies the changes to the `needed` bytes of a range within the file.
@@ -168,11 +171,11 @@ impl Dirty {
     }
 
     /// The edits that turn the committed version, or the draft of an early upload, into the file.
-    pub(crate) fn edits(&self, early: Option<&EarlyUpload>) -> Edits {
+    pub(crate) fn edits(&self, early: Option<&EarlyUpload>) -> CommitEdits {
         let mut written = self.written.clone();
         early.iter().flat_map(|early| early.sent.iter()).for_each(|sent| written.remove(&sent));
         let truncate = self.truncate.filter(|_| early.is_none_or(|early| !early.is_rewrite));
-        let mut edit = Edit { truncate, extend: self.extend, append: self.appended > 0, ..Edit::default() };
+        let mut edit = EditParams { truncate, extend: self.extend, append: self.appended > 0, ..EditParams::default() };
         let mut edits = Vec::new();
         for (mut range, is_hole) in self.holes.iter().map(|it| (it, true)).chain(written.iter().map(|it| (it, false))) {
             while !range.is_empty() {
@@ -191,15 +194,15 @@ impl Dirty {
         (edits.remove(0), edits)
     }
 
-    fn sources(&self, edit: &Edit) -> impl Iterator<Item = Range<u64>> {
+    fn sources(&self, edit: &EditParams) -> impl Iterator<Item = Range<u64>> {
         edit.writes.iter().cloned().chain(edit.append.then_some(0..self.appended))
     }
 
-    pub(crate) fn body_size(&self, edit: &Edit) -> u64 {
+    pub(crate) fn body_size(&self, edit: &EditParams) -> u64 {
         self.sources(edit).map(|range| range.end - range.start).sum()
     }
 
-    pub(crate) fn body(&self, edit: &Edit) -> io::Result<Bytes> {
+    pub(crate) fn body(&self, edit: &EditParams) -> io::Result<Bytes> {
         let (mut body, mut filled) = (vec![0; self.body_size(edit) as usize], 0);
         for range in self.sources(edit) {
             let length = (range.end - range.start) as usize;
@@ -210,7 +213,7 @@ impl Dirty {
     }
 
     /// Saves the data, if there is any, for manual recovery.
-    pub(crate) fn keep(mut self, file_id: u64, version: u64, unique: u64) -> io::Result<Option<PathBuf>> {
+    pub(crate) fn save_for_recovery(mut self, file_id: u64, version: u64, unique: u64) -> io::Result<Option<PathBuf>> {
         let description = serde_json::json!({
             "file_id": file_id,
             "version": version,
@@ -222,11 +225,11 @@ impl Dirty {
         });
         let name = format!("{file_id}-{unique:016x}");
         let spool = std::mem::take(&mut self.spool).into_file(&self.cache)?;
-        spool.map(|spool| self.cache.keep(spool, &name, &description.to_string())).transpose()
+        spool.map(|spool| self.cache.save_for_recovery(spool, &name, &description.to_string())).transpose()
     }
 }
 
-impl Drop for Dirty {
+impl Drop for DirtyData {
     fn drop(&mut self) {
         self.cache.remove_dirty(self.charged);
     }
@@ -239,17 +242,21 @@ mod tests {
     #[test]
     fn reads_and_edits_reflect_changes_in_order() -> io::Result<()> {
         let folder = tempfile::tempdir()?;
-        let cache = Arc::new(Cache::open(folder.path(), 1 << 30)?);
-        let mut dirty = Dirty::new(cache.clone());
-        for change in [Change::Write(1, b"abcde"), Change::Truncate(4), Change::Allocate { zero: &(2..3), extend: 6 }] {
+        let cache = Arc::new(MountCache::open(folder.path(), 1 << 30)?);
+        let mut dirty = DirtyData::new(cache.clone());
+        for change in [
+            FileDataChange::Write(1, b"abcde"),
+            FileDataChange::Truncate(4),
+            FileDataChange::Allocate { zero: &(2..3), extend: 6 },
+        ] {
             dirty.apply(change)?;
         }
         assert_eq!((dirty.size(10), dirty.needed(0..6)), (6, 0..4));
         assert_eq!(dirty.overlay(10, &(0..6), b"0123")?, b"0a\0c\0\0"[..]);
         assert_eq!(dirty.body(&dirty.edits(None).0)?, b"ac"[..]);
-        assert!(!dirty.admits(Change::Append(b"x")));
+        assert!(!dirty.can_add(FileDataChange::Append(b"x")));
 
-        dirty.apply(Change::Write(8, &vec![1; PATCH_BYTES as usize]))?;
+        dirty.apply(FileDataChange::Write(8, &vec![1; PATCH_BYTES as usize]))?;
         let (first, rest) = dirty.edits(None);
         assert_eq!((first.truncate, dirty.body_size(&first)), (Some(4), PATCH_BYTES));
         assert_eq!((rest.len(), rest[0].truncate, dirty.body_size(&rest[0])), (1, None, 2));

@@ -13,7 +13,7 @@ use quick_cache::unsync::Cache;
 use tokio::time::Instant;
 
 use crate::Result;
-use crate::attributes::{Attributes, TTL};
+use crate::attributes::{InodeAttributes, TTL};
 
 pub(crate) const ROOT: u64 = 1;
 /// About 10 MiB. More attributes than this cannot be fetched before they expire.
@@ -21,30 +21,30 @@ const CACHED_ATTRIBUTES: usize = 50_000;
 
 /// A name in a directory. Only its hash is kept, because the kernel may know millions of inodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct DentryKey {
     pub parent: u64,
     pub hash: u64,
 }
 
-impl Place {
+impl DentryKey {
     pub(crate) fn new(parent: u64, name: &str) -> Self {
         Self { parent, hash: BuildHasherDefault::<DefaultHasher>::new().hash_one((parent, name)) }
     }
 }
 
-pub(crate) struct Node {
+pub(crate) struct KernelInode {
     /// 0 once the entry was removed or replaced.
     file_id: u64,
     origin: u64,
     lookups: u64,
-    pub place: Place,
+    pub dentry: DentryKey,
     /// The version that the kernel's cached pages belong to, as of the last close.
     pub paged_version: u64,
 }
 
 #[derive(Clone, Copy)]
-struct Known {
-    attributes: Attributes,
+struct CachedAttributes {
+    attributes: InodeAttributes,
     /// Invalidated attributes stay cached, so that an older response cannot take their place.
     is_valid: bool,
     /// When this version was first received.
@@ -54,28 +54,28 @@ struct Known {
     reverted_at: Option<Instant>,
 }
 
-pub(crate) struct Inodes {
+pub(crate) struct InodeTable {
     /// A hash table would need three times its size while it grows.
-    nodes: BTreeMap<u64, Node>,
+    nodes: BTreeMap<u64, KernelInode>,
     /// Inode numbers by file id, where they differ.
     aliases: HashMap<u64, u64>,
     last_alias: u64,
     /// By inode number: entries that this mount removed, which `fstat` must still describe.
-    removed: HashMap<u64, Attributes>,
+    removed: HashMap<u64, InodeAttributes>,
     /// By file id.
-    attributes: Cache<u64, Known>,
+    attributes: Cache<u64, CachedAttributes>,
     valid_since: Instant,
-    /// See `Content::epoch`.
+    /// See `CacheContentKey::epoch`.
     pub epoch: u64,
 }
 
-impl Inodes {
-    pub(crate) fn new(root: &Attributes) -> Self {
-        let node = Node {
+impl InodeTable {
+    pub(crate) fn new(root: &InodeAttributes) -> Self {
+        let node = KernelInode {
             file_id: root.file_id,
             origin: root.origin,
             lookups: 1,
-            place: Place::new(ROOT, ""),
+            dentry: DentryKey::new(ROOT, ""),
             paged_version: 0,
         };
         Self {
@@ -89,7 +89,7 @@ impl Inodes {
         }
     }
 
-    pub(crate) fn node(&mut self, ino: u64) -> Result<&mut Node> {
+    pub(crate) fn node(&mut self, ino: u64) -> Result<&mut KernelInode> {
         self.nodes.get_mut(&ino).ok_or(Errno::ESTALE)
     }
 
@@ -105,13 +105,13 @@ impl Inodes {
     }
 
     /// Counts a reference by the kernel, and returns the inode number.
-    pub(crate) fn reference(&mut self, place: Place, attributes: Attributes) -> u64 {
-        let Attributes { file_id, origin, .. } = self.learn(attributes);
+    pub(crate) fn reference(&mut self, dentry: DentryKey, attributes: InodeAttributes) -> u64 {
+        let InodeAttributes { file_id, origin, .. } = self.cache_attributes(attributes);
         if let Some(ino) = self.find(file_id)
             && let Ok(node) = self.node(ino)
             && node.origin == origin
         {
-            (node.lookups, node.place) = (node.lookups + 1, place);
+            (node.lookups, node.dentry) = (node.lookups + 1, dentry);
             return ino;
         }
         self.detach(file_id);
@@ -121,7 +121,7 @@ impl Inodes {
             ino = self.last_alias;
             self.aliases.insert(file_id, ino);
         }
-        self.nodes.insert(ino, Node { file_id, origin, lookups: 1, place, paged_version: 0 });
+        self.nodes.insert(ino, KernelInode { file_id, origin, lookups: 1, dentry, paged_version: 0 });
         ino
     }
 
@@ -142,18 +142,18 @@ impl Inodes {
         Some(ino)
     }
 
-    pub(crate) fn remove(&mut self, last: Attributes) {
+    pub(crate) fn remove(&mut self, last: InodeAttributes) {
         if let Some(ino) = self.detach(last.file_id) {
-            self.removed.insert(ino, Attributes { linked: false, ..last });
+            self.removed.insert(ino, InodeAttributes { linked: false, ..last });
         }
     }
 
-    pub(crate) fn removed(&self, ino: u64) -> Option<Attributes> {
+    pub(crate) fn removed(&self, ino: u64) -> Option<InodeAttributes> {
         self.removed.get(&ino).copied()
     }
 
     /// The kernel keeps an inode through a rename, even where a versioned bucket gives the entry another id.
-    pub(crate) fn rename(&mut self, source: u64, place: Place, moved: &Attributes) {
+    pub(crate) fn rename(&mut self, source: u64, dentry: DentryKey, moved: &InodeAttributes) {
         let Some(ino) = self.detach(source) else { return };
         self.detach(moved.file_id);
         if ino != moved.file_id {
@@ -161,47 +161,50 @@ impl Inodes {
         }
         if let Ok(node) = self.node(ino) {
             let paged_version = if source == moved.file_id { node.paged_version } else { 0 };
-            *node = Node { file_id: moved.file_id, origin: moved.origin, place, paged_version, ..*node };
+            *node = KernelInode { file_id: moved.file_id, origin: moved.origin, dentry, paged_version, ..*node };
         }
     }
 
     /// Caches attributes unless newer ones are known, and returns the newest.
-    pub(crate) fn learn(&mut self, attributes: Attributes) -> Attributes {
-        let known = self.attributes.peek(&attributes.file_id);
-        let reverted_at = known.and_then(|known| known.reverted_at);
-        let since = match known {
-            Some(known) if !attributes.is_newer_than(&known.attributes) || Some(attributes.as_of) < reverted_at => {
-                return known.attributes;
+    pub(crate) fn cache_attributes(&mut self, attributes: InodeAttributes) -> InodeAttributes {
+        let cached = self.attributes.peek(&attributes.file_id);
+        let reverted_at = cached.and_then(|cached| cached.reverted_at);
+        let since = match cached {
+            Some(cached) if !attributes.is_newer_than(&cached.attributes) || Some(attributes.as_of) < reverted_at => {
+                return cached.attributes;
             }
-            Some(known) if known.attributes.version == attributes.version => known.since,
+            Some(cached) if cached.attributes.version == attributes.version => cached.since,
             _ => Instant::now(),
         };
-        self.attributes.insert(attributes.file_id, Known { attributes, is_valid: true, since, reverted_at });
+        self.attributes.insert(attributes.file_id, CachedAttributes { attributes, is_valid: true, since, reverted_at });
         attributes
     }
 
     /// Detaches the inode of a file if a response shows that it has reverted to an earlier version, as it does when S3
     /// deletes the current one. A response with a lower version is merely late if it was requested before the higher
     /// version was received.
-    pub(crate) fn detach_if_reverted(&mut self, response: &Attributes) -> bool {
-        let known = self.attributes.peek(&response.file_id);
-        let is_reverted = known.is_some_and(|it| response.version < it.attributes.version && response.as_of > it.since);
+    pub(crate) fn detach_if_reverted(&mut self, response: &InodeAttributes) -> bool {
+        let cached = self.attributes.peek(&response.file_id);
+        let is_reverted =
+            cached.is_some_and(|it| response.version < it.attributes.version && response.as_of > it.since);
         if is_reverted {
             let (since, reverted_at) = (Instant::now(), Some(response.as_of));
-            self.attributes
-                .insert(response.file_id, Known { attributes: *response, is_valid: true, since, reverted_at });
+            self.attributes.insert(
+                response.file_id,
+                CachedAttributes { attributes: *response, is_valid: true, since, reverted_at },
+            );
             self.detach(response.file_id);
         }
         is_reverted
     }
 
-    pub(crate) fn last_known(&self, file_id: u64) -> Option<Attributes> {
-        self.attributes.peek(&file_id).map(|known| known.attributes)
+    pub(crate) fn last_known(&self, file_id: u64) -> Option<InodeAttributes> {
+        self.attributes.peek(&file_id).map(|cached| cached.attributes)
     }
 
-    pub(crate) fn fresh(&self, ino: u64) -> Option<Attributes> {
+    pub(crate) fn fresh(&self, ino: u64) -> Option<InodeAttributes> {
         let (file_id, origin) = self.identity(ino).ok()?;
-        let Known { attributes, is_valid, .. } = *self.attributes.get(&file_id)?;
+        let CachedAttributes { attributes, is_valid, .. } = *self.attributes.get(&file_id)?;
         (is_valid && attributes.origin == origin && !self.ttl(attributes.as_of).is_zero()).then_some(attributes)
     }
 
@@ -211,8 +214,8 @@ impl Inodes {
     }
 
     pub(crate) fn expire(&mut self, file_id: u64) {
-        if let Some(known) = self.attributes.peek(&file_id).copied() {
-            self.attributes.insert(file_id, Known { is_valid: false, ..known });
+        if let Some(cached) = self.attributes.peek(&file_id).copied() {
+            self.attributes.insert(file_id, CachedAttributes { is_valid: false, ..cached });
         }
     }
 
@@ -231,21 +234,21 @@ impl Inodes {
 
 #[cfg(test)]
 mod tests {
-    use ringmaster_protocol::fs::Inode;
+    use ringmaster_protocol::fs::InodeInfo;
 
     use super::*;
 
-    fn file(file_id: u64, origin: u64) -> Attributes {
-        Attributes::new(&Inode { file_id, origin, version: origin, ..Inode::default() }, Instant::now())
+    fn file(file_id: u64, origin: u64) -> InodeAttributes {
+        InodeAttributes::new(&InodeInfo { file_id, origin, version: origin, ..InodeInfo::default() }, Instant::now())
     }
 
     #[test]
     fn inodes_survive_renames_but_not_replacement() {
-        let (mut inodes, place) = (Inodes::new(&file(5, 0)), Place::new(ROOT, "a"));
-        let (old, new) = (inodes.reference(place, file(7, 1)), inodes.reference(place, file(7, 2)));
+        let (mut inodes, dentry) = (InodeTable::new(&file(5, 0)), DentryKey::new(ROOT, "a"));
+        let (old, new) = (inodes.reference(dentry, file(7, 1)), inodes.reference(dentry, file(7, 2)));
         assert_eq!((inodes.identity(old), inodes.identity(new)), (Err(Errno::ESTALE), Ok((7, 2))));
-        assert_eq!(inodes.reference(place, file(7, 1)), new, "a late response changes nothing");
-        inodes.rename(7, place, &file(8, 1));
+        assert_eq!(inodes.reference(dentry, file(7, 1)), new, "a late response changes nothing");
+        inodes.rename(7, dentry, &file(8, 1));
         assert_eq!((inodes.find(7), inodes.find(8)), (None, Some(new)));
         inodes.forget(old, 1);
         inodes.forget(new, 2);
@@ -254,12 +257,12 @@ mod tests {
 
     #[test]
     fn only_a_later_query_shows_that_a_version_was_deleted() {
-        let (mut inodes, late) = (Inodes::new(&file(5, 0)), file(7, 1));
+        let (mut inodes, late) = (InodeTable::new(&file(5, 0)), file(7, 1));
         let deleted = file(7, 2);
-        let ino = inodes.reference(Place::new(ROOT, "a"), deleted);
+        let ino = inodes.reference(DentryKey::new(ROOT, "a"), deleted);
         assert!(!inodes.detach_if_reverted(&late));
-        let later = Attributes { as_of: Instant::now() + Duration::from_millis(1), ..late };
+        let later = InodeAttributes { as_of: Instant::now() + Duration::from_millis(1), ..late };
         assert!(inodes.detach_if_reverted(&later));
-        assert_eq!((inodes.identity(ino), inodes.learn(deleted).version), (Err(Errno::ESTALE), 1));
+        assert_eq!((inodes.identity(ino), inodes.cache_attributes(deleted).version), (Err(Errno::ESTALE), 1));
     }
 }

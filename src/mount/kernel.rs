@@ -12,43 +12,44 @@ use fuser::{
     ReplyStatfs, ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use nix::libc;
-use ringmaster_protocol::fs::{InodeKind, PosixChange};
+use ringmaster_protocol::fs::{InodeKindName, PosixUpdate};
 
 use crate::Result;
 use crate::attributes::to_nanos;
-use crate::calls::{Call, Calls};
+use crate::calls::{FuseCall, FuseCallRunner};
 use crate::replies::Respond;
-use crate::volume::{NewEntry, Volume, property_name, range_lock};
+use crate::volume::{NewInodeSpec, Volume, property_name, range_lock};
 
 /// The kernel's default limit for one request.
 const MAX_WRITE: u32 = 1 << 20;
 /// Maximum background requests in flight: read-ahead, page write-back and releases.
 const MAX_BACKGROUND: u16 = 64;
 
-pub(crate) struct Kernel {
+pub(crate) struct FuseAdapter {
     volume: Arc<Volume>,
-    calls: Arc<Calls>,
+    calls: Arc<FuseCallRunner>,
 }
 
-impl Kernel {
+impl FuseAdapter {
     pub(crate) fn new(volume: Arc<Volume>) -> Self {
-        Self { calls: Calls::new(volume.progress.clone()), volume }
+        Self { calls: FuseCallRunner::new(volume.progress.clone()), volume }
     }
 
-    fn serve<R: Respond, F>(&self, request: &Request, reply: R, work: impl FnOnce(Arc<Volume>, Arc<Call>) -> F)
+    fn serve<R: Respond, F>(&self, request: &Request, reply: R, work: impl FnOnce(Arc<Volume>, Arc<FuseCall>) -> F)
     where
         F: Future<Output = Result<R::Value>> + Send + 'static,
     {
         self.calls.spawn(request, |call| work(self.volume.clone(), call), |result| reply.respond(result));
     }
 
-    fn make(&self, request: &Request, new: NewEntry, reply: ReplyEntry) {
-        self.serve(request, reply, |volume, _| async move { volume.make(&new, 0).await });
+    fn create_entry(&self, request: &Request, new: NewInodeSpec, reply: ReplyEntry) {
+        self.serve(request, reply, |volume, _| async move { volume.create_entry(&new, 0).await });
     }
 }
 
-impl Filesystem for Kernel {
-    /// The kernel's write-back cache stays off: with it, the kernel ignores sizes that other clients set, and writes whole pages.
+impl Filesystem for FuseAdapter {
+    /// The kernel's write-back cache stays off: with it, the kernel ignores sizes that other clients set, and writes
+    /// whole pages.
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         let required = InitFlags::FUSE_POSIX_LOCKS
             | InitFlags::FUSE_FLOCK_LOCKS
@@ -107,7 +108,7 @@ impl Filesystem for Kernel {
         };
         let (atime_ns, mtime_ns) = (atime.map(nanos), mtime.map(nanos).or(size.map(|_| now)));
         let set =
-            PosixChange { mode: mode.map(|mode| mode & 0o7777), uid, gid, atime_ns, mtime_ns, ctime_ns: Some(now) };
+            PosixUpdate { mode: mode.map(|mode| mode & 0o7777), uid, gid, atime_ns, mtime_ns, ctime_ns: Some(now) };
         self.serve(request, reply, |volume, call| async move {
             volume.set_attributes(&call, ino.0, handle.map(|it| it.0), size, &set).await
         });
@@ -129,13 +130,17 @@ impl Filesystem for Kernel {
         reply: ReplyEntry,
     ) {
         let (kind, rdev) = match mode & libc::S_IFMT {
-            libc::S_IFIFO => (InodeKind::Fifo, 0),
-            libc::S_IFSOCK => (InodeKind::Socket, 0),
-            libc::S_IFCHR => (InodeKind::CharDevice, rdev),
-            libc::S_IFBLK => (InodeKind::BlockDevice, rdev),
-            _ => (InodeKind::File, 0),
+            libc::S_IFIFO => (InodeKindName::Fifo, 0),
+            libc::S_IFSOCK => (InodeKindName::Socket, 0),
+            libc::S_IFCHR => (InodeKindName::CharDevice, rdev),
+            libc::S_IFBLK => (InodeKindName::BlockDevice, rdev),
+            _ => (InodeKindName::File, 0),
         };
-        self.make(request, NewEntry { rdev, ..NewEntry::new(parent.0, name, kind, mode, owner) }, reply);
+        self.create_entry(
+            request,
+            NewInodeSpec { rdev, ..NewInodeSpec::new(parent.0, name, kind, mode, owner) },
+            reply,
+        );
     }
 
     fn mkdir(
@@ -148,7 +153,7 @@ impl Filesystem for Kernel {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        self.make(request, NewEntry::new(parent.0, name, InodeKind::Directory, mode, owner), reply);
+        self.create_entry(request, NewInodeSpec::new(parent.0, name, InodeKindName::Directory, mode, owner), reply);
     }
 
     fn symlink(
@@ -161,8 +166,8 @@ impl Filesystem for Kernel {
         reply: ReplyEntry,
     ) {
         let Some(target) = target.to_str() else { return reply.error(Errno::EILSEQ) };
-        let new = NewEntry::new(parent.0, name, InodeKind::Symlink, 0o777, owner);
-        self.make(request, NewEntry { target: Some(target.to_owned()), ..new }, reply);
+        let new = NewInodeSpec::new(parent.0, name, InodeKindName::Symlink, 0o777, owner);
+        self.create_entry(request, NewInodeSpec { target: Some(target.to_owned()), ..new }, reply);
     }
 
     /// `EPERM` is the documented error of a file system without hard links.
@@ -217,7 +222,7 @@ impl Filesystem for Kernel {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let new = NewEntry::new(parent.0, name, InodeKind::File, mode, owner);
+        let new = NewInodeSpec::new(parent.0, name, InodeKindName::File, mode, owner);
         self.serve(request, reply, |volume, call| async move { volume.create(&call, &new, flags).await });
     }
 
@@ -243,14 +248,14 @@ impl Filesystem for Kernel {
         handle: FileHandle,
         offset: u64,
         data: &[u8],
-        how: WriteFlags,
+        write_flags: WriteFlags,
         flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         let data = data.to_vec();
         self.serve(request, reply, |volume, call| async move {
-            volume.write(&call, handle.0, offset, &data, how, flags.0).await.map(|()| data.len() as u32)
+            volume.write(&call, handle.0, offset, &data, write_flags, flags.0).await.map(|()| data.len() as u32)
         });
     }
 

@@ -8,24 +8,24 @@ use ringmaster_protocol::fs::LEASE_SECS;
 use tokio::sync::Mutex;
 
 use crate::Result;
-use crate::remote::Remote;
+use crate::remote::RetryingClient;
 
 /// Leaves most of the lease's lifetime for an outage.
-const RENEWAL: Duration = Duration::from_secs(LEASE_SECS / 6);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(LEASE_SECS / 6);
 
 #[derive(Default)]
-pub(crate) struct Lease {
+pub(crate) struct MountLease {
     /// 0 if no lease is open.
     id: AtomicU64,
     opening: Mutex<()>,
 }
 
-impl Lease {
+impl MountLease {
     pub(crate) fn current(&self) -> Option<u64> {
         Some(self.id.load(SeqCst)).filter(|id| *id != 0)
     }
 
-    pub(crate) async fn open(&self, remote: &Remote) -> Result<u64> {
+    pub(crate) async fn open(&self, remote: &RetryingClient) -> Result<u64> {
         let _opening = self.opening.lock().await;
         if let Some(id) = self.current() {
             return Ok(id);
@@ -42,7 +42,7 @@ impl Lease {
         }
     }
 
-    pub(crate) async fn renew(&self, remote: &Remote) {
+    pub(crate) async fn renew(&self, remote: &RetryingClient) {
         if let Some(id) = self.current()
             && remote.call(|it| async move { it.renew_lease(Some(id)).await }).await == Err(Errno::ESTALE)
         {
@@ -50,14 +50,14 @@ impl Lease {
         }
     }
 
-    pub(crate) async fn keep_alive(&self, remote: &Remote) {
+    pub(crate) async fn keep_alive(&self, remote: &RetryingClient) {
         loop {
-            tokio::time::sleep(RENEWAL).await;
+            tokio::time::sleep(RENEWAL_INTERVAL).await;
             self.renew(remote).await;
         }
     }
 
-    pub(crate) async fn end(&self, remote: &Remote) {
+    pub(crate) async fn end(&self, remote: &RetryingClient) {
         if let id @ 1.. = self.id.swap(0, SeqCst) {
             remote.call(|it| async move { it.end_lease(id).await }).await.ok();
         }

@@ -39,14 +39,14 @@ pub(crate) fn prepare(path: &Path) -> Result<PathBuf> {
 }
 
 #[derive(PartialEq, Eq)]
-pub(crate) struct FileSystem {
+pub(crate) struct MountTableEntry {
     /// Not reused while the file system is alive, even after a lazy unmount.
     device: String,
     kind: String,
 }
 
 /// The file system that is mounted at `path`.
-pub(crate) fn topmost(path: &Path) -> Result<Option<FileSystem>> {
+pub(crate) fn topmost(path: &Path) -> Result<Option<MountTableEntry>> {
     let table = std::fs::read("/proc/self/mountinfo").context("cannot read the mount table")?;
     let escape = |path: String, special: char| path.replace(special, &format!("\\{:03o}", u32::from(special)));
     let escaped = "\\ \t\n".chars().fold(path.to_string_lossy().into_owned(), escape);
@@ -54,12 +54,12 @@ pub(crate) fn topmost(path: &Path) -> Result<Option<FileSystem>> {
         let mut fields = line.split(' ');
         let (device, point) = (fields.nth(2)?, fields.nth(1)?);
         let kind = fields.skip_while(|field| *field != "-").nth(1)?;
-        (point == escaped).then(|| FileSystem { device: device.to_owned(), kind: kind.to_owned() })
+        (point == escaped).then(|| MountTableEntry { device: device.to_owned(), kind: kind.to_owned() })
     }))
 }
 
 /// Unmounts `own`, but not a file system that has taken its place after a lazy unmount.
-pub(crate) fn detach_own(path: &Path, own: Option<&FileSystem>) -> Result<()> {
+pub(crate) fn detach_own(path: &Path, own: Option<&MountTableEntry>) -> Result<()> {
     if topmost(path)?.as_ref() == own { detach(path) } else { Ok(()) }
 }
 

@@ -8,22 +8,22 @@ use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
 use crate::Result;
-use crate::attributes::Attributes;
-use crate::blocks::Streak;
-use crate::cache::Content;
-use crate::dirty::Dirty;
-use crate::ranges::Ranges;
+use crate::attributes::InodeAttributes;
+use crate::blocks::SequentialReadTracker;
+use crate::cache::CacheContentKey;
+use crate::dirty::DirtyData;
+use crate::ranges::ByteRangeSet;
 
-pub(crate) struct OpenFile {
+pub(crate) struct OpenInode {
     /// Reads take the lock shared. Changes and commits take it exclusively.
-    pub state: RwLock<State>,
-    local: Arc<Mutex<Option<Attributes>>>,
+    pub state: RwLock<OpenInodeState>,
+    local: Arc<Mutex<Option<InodeAttributes>>>,
 }
 
-impl OpenFile {
-    pub(crate) fn new(ino: u64, base: Attributes, paged_version: u64) -> Self {
+impl OpenInode {
+    pub(crate) fn new(ino: u64, base: InodeAttributes, paged_version: u64) -> Self {
         let local = Arc::<Mutex<_>>::default();
-        let state = State {
+        let state = OpenInodeState {
             ino,
             base,
             paged_version,
@@ -39,43 +39,43 @@ impl OpenFile {
     }
 
     /// The attributes, if they differ from the cluster's. Does not wait for a commit.
-    pub(crate) fn local(&self) -> Option<Attributes> {
+    pub(crate) fn local(&self) -> Option<InodeAttributes> {
         *self.local.lock()
     }
 }
 
 /// The locks of one owner, mirrored from the cluster.
 #[derive(Default)]
-pub(crate) struct Held {
+pub(crate) struct OwnerLocks {
     pub lease: u64,
     pub file_id: u64,
     pub handle: u64,
     pub pid: u32,
-    pub all: Ranges,
-    pub exclusive: Ranges,
+    pub all: ByteRangeSet,
+    pub exclusive: ByteRangeSet,
 }
 
-pub(crate) struct State {
+pub(crate) struct OpenInodeState {
     pub ino: u64,
     /// The newest committed version that this file has seen.
-    pub base: Attributes,
+    pub base: InodeAttributes,
     /// Differs from the version of `base` while the kernel may have outdated pages.
     pub paged_version: u64,
     /// The result of this mount's last commit. Unlike `base`, it does not follow other writers past a rollback.
-    pub last_commit: Option<Attributes>,
-    pub dirty: Option<Dirty>,
+    pub last_commit: Option<InodeAttributes>,
+    pub dirty: Option<DirtyData>,
     /// The draft that holds the bytes of an unlinked file.
     pub draft: Option<u64>,
     /// Locks, keyed by the kernel's lock owner and by whether they are `flock` locks.
-    pub holders: HashMap<(u64, bool), Held>,
+    pub holders: HashMap<(u64, bool), OwnerLocks>,
     /// Counts failed commits and lost leases.
     pub failures: u64,
     pub last_failure: Errno,
-    local: Arc<Mutex<Option<Attributes>>>,
+    local: Arc<Mutex<Option<InodeAttributes>>>,
 }
 
-impl State {
-    pub(crate) fn attributes(&self) -> Attributes {
+impl OpenInodeState {
+    pub(crate) fn attributes(&self) -> InodeAttributes {
         let mut attributes = self.base;
         if let Some(dirty) = &self.dirty {
             attributes.size = dirty.size(self.base.size);
@@ -90,9 +90,9 @@ impl State {
         *self.local.lock() = (self.dirty.is_some() || self.draft.is_some()).then(|| self.attributes());
     }
 
-    pub(crate) fn content(&self, epoch: u64) -> Content {
+    pub(crate) fn content(&self, epoch: u64) -> CacheContentKey {
         let id = self.draft.unwrap_or(self.base.file_id);
-        Content { id, is_draft: self.draft.is_some(), version: self.base.version, epoch }
+        CacheContentKey { id, is_draft: self.draft.is_some(), version: self.base.version, epoch }
     }
 
     /// The lease that commits depend on. No other client can reach an unlinked file.
@@ -101,8 +101,8 @@ impl State {
     }
 }
 
-pub(crate) struct Descriptor {
-    pub file: Arc<OpenFile>,
+pub(crate) struct OpenDescriptor {
+    pub file: Arc<OpenInode>,
     /// The id of the process that opened the descriptor.
     pub opener: u32,
     /// Whether reads and writes bypass the page cache. `fcntl` can add `O_APPEND` later, but does not change this.
@@ -111,12 +111,13 @@ pub(crate) struct Descriptor {
     pub writer: Option<u64>,
     /// The inode's `failures` count when this descriptor was opened.
     pub failures: u64,
-    pub streak: Mutex<Streak>,
+    pub read_tracker: Mutex<SequentialReadTracker>,
 }
 
-impl Descriptor {
-    /// A failure is permanent for the descriptors that were open: a second `fsync` must not report lost writes as durable.
-    pub(crate) const fn check(&self, state: &State) -> Result<()> {
+impl OpenDescriptor {
+    /// A failure is permanent for the descriptors that were open: a second `fsync` must not report lost writes as
+    /// durable.
+    pub(crate) const fn check(&self, state: &OpenInodeState) -> Result<()> {
         if self.failures == state.failures { Ok(()) } else { Err(state.last_failure) }
     }
 }

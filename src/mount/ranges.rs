@@ -5,13 +5,13 @@ use std::ops::Range;
 
 /// Ranges that neither overlap nor touch.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ranges {
+pub(crate) struct ByteRangeSet {
     /// The start of each range by its end.
     starts: BTreeMap<u64, u64>,
     bytes: u64,
 }
 
-impl Ranges {
+impl ByteRangeSet {
     pub(crate) fn insert(&mut self, mut range: Range<u64>) {
         if range.is_empty() {
             return;
@@ -76,7 +76,7 @@ mod tests {
         for (bits, start, end) in (0..1_u64 << 13).map(|case| (case >> 6, case >> 3 & 7, case & 7)) {
             let mask: u64 = (start..end).map(|bit| 1 << bit).sum();
             for (inserts, expected) in [(true, bits | mask), (false, bits & !mask)] {
-                let mut set = Ranges::default();
+                let mut set = ByteRangeSet::default();
                 (0..7).filter(|bit| bits >> bit & 1 == 1).for_each(|bit| set.insert(bit..bit + 1));
                 assert_eq!(set.contains(&(start..end)), mask != 0 && bits & mask == mask);
                 if inserts {

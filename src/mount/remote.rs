@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use fuser::Errno;
 use parking_lot::Mutex;
-use ringmaster_client::{ClientError, Directory, ErrorKind};
+use ringmaster_client::{ClientError, ClientErrorKind, DirectoryClient};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::api::FileSelector;
 use ringmaster_protocol::problem::Code;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -21,8 +21,8 @@ const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_TIMEOUT: Duration = Duration::from_secs(23 * 3600);
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(crate) struct Remote {
-    pub directory: Directory,
+pub(crate) struct RetryingClient {
+    pub directory: DirectoryClient,
     pub clock: SharedClock,
     /// Cancelling this token fails all calls with `EIO`.
     pub closed: CancellationToken,
@@ -30,8 +30,8 @@ pub(crate) struct Remote {
     warned: Mutex<Option<(Errno, Instant)>>,
 }
 
-impl Remote {
-    pub(crate) fn new(directory: Directory, timeout: Duration) -> Self {
+impl RetryingClient {
+    pub(crate) fn new(directory: DirectoryClient, timeout: Duration) -> Self {
         Self {
             directory,
             clock: SharedClock::system(),
@@ -42,7 +42,7 @@ impl Remote {
     }
 
     /// Repeats one request under one idempotency key until the outage timeout. After `EIO` its outcome is unknown.
-    pub(crate) async fn call<T, F>(&self, request: impl Fn(Directory) -> F) -> Result<T>
+    pub(crate) async fn call<T, F>(&self, request: impl Fn(DirectoryClient) -> F) -> Result<T>
     where
         F: Future<Output = Result<T, ClientError>>,
     {
@@ -57,8 +57,10 @@ impl Remote {
             self.log(errno, &error);
             let timeout = match error.kind() {
                 _ if errno == Errno::EBUSY => THROTTLE_TIMEOUT,
-                ErrorKind::Unavailable | ErrorKind::OutcomeUnknown { .. } if errno == Errno::EIO => self.timeout,
-                ErrorKind::Refused(problem) if matches!(problem.status, 502..=504) => self.timeout,
+                ClientErrorKind::Unavailable | ClientErrorKind::OutcomeUnknown { .. } if errno == Errno::EIO => {
+                    self.timeout
+                }
+                ClientErrorKind::Refused(problem) if matches!(problem.status, 502..=504) => self.timeout,
                 _ => return Err(errno),
             };
             // The client gives up shortly before its deadline. The margin prevents another full round of retries.
@@ -103,11 +105,12 @@ fn errno_of(error: &ClientError) -> Errno {
     }
 }
 
-/// For requests that name an entry by its id. On `ESTALE` the kernel resolves the path again, if the system call has one.
+/// For requests that name an entry by its id. On `ESTALE` the kernel resolves the path again, if the system call has
+/// one.
 pub(crate) fn stale_if_missing(errno: Errno) -> Errno {
     if errno == Errno::ENOENT { Errno::ESTALE } else { errno }
 }
 
-pub(crate) fn by_id(file_id: u64) -> FileName {
-    FileName { file_id: Some(file_id), ..FileName::default() }
+pub(crate) fn by_id(file_id: u64) -> FileSelector {
+    FileSelector { file_id: Some(file_id), ..FileSelector::default() }
 }

@@ -6,11 +6,11 @@ use fuser::{
     ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
 };
 use nix::libc;
-use ringmaster_protocol::fs::{LockType, RangeLock};
+use ringmaster_protocol::fs::{LockType, RangeLockInfo};
 use ringmaster_types::path::MAX_COMPONENT_BYTES;
 
 use crate::Result;
-use crate::volume::{Entry, Listed, Opened, Space};
+use crate::volume::{InodeReply, OpenReply, ReaddirEntry, StatfsUsage};
 
 /// An inode number is not reused while the kernel knows it.
 const GENERATION: Generation = Generation(0);
@@ -42,17 +42,17 @@ macro_rules! respond {
 respond!(ReplyEmpty, |reply, _done: ()| reply.ok());
 respond!(ReplyData, |reply, bytes: Bytes| reply.data(&bytes));
 respond!(ReplyWrite, |reply, bytes: u32| reply.written(bytes));
-respond!(ReplyAttr, |reply, entry: Entry| reply.attr(&entry.ttl, &entry.attr()));
-respond!(ReplyEntry, |reply, entry: Entry| reply.entry(&entry.ttl, &entry.attr(), GENERATION));
-respond!(ReplyOpen, |reply, opened: Opened| reply.opened(FileHandle(opened.handle), opened.flags));
+respond!(ReplyAttr, |reply, entry: InodeReply| reply.attr(&entry.ttl, &entry.attr()));
+respond!(ReplyEntry, |reply, entry: InodeReply| reply.entry(&entry.ttl, &entry.attr(), GENERATION));
+respond!(ReplyOpen, |reply, opened: OpenReply| reply.opened(FileHandle(opened.handle), opened.flags));
 
-respond!(ReplyCreate, |reply, created: (Entry, Opened)| {
+respond!(ReplyCreate, |reply, created: (InodeReply, OpenReply)| {
     let (entry, opened) = created;
     reply.created(&entry.ttl, &entry.attr(), GENERATION, FileHandle(opened.handle), opened.flags);
 });
 
-respond!(ReplyDirectoryPlus, |mut reply, entries: Vec<Listed>| {
-    for Listed { next, name, entry } in entries {
+respond!(ReplyDirectoryPlus, |mut reply, entries: Vec<ReaddirEntry>| {
+    for ReaddirEntry { next, name, entry } in entries {
         let attr = entry.attr();
         if reply.add(attr.ino, next, name, &entry.ttl, &attr, GENERATION) {
             break;
@@ -61,12 +61,12 @@ respond!(ReplyDirectoryPlus, |mut reply, entries: Vec<Listed>| {
     reply.ok();
 });
 
-respond!(ReplyStatfs, |reply, space: Space| {
+respond!(ReplyStatfs, |reply, space: StatfsUsage| {
     let (blocks, free) = (space.bytes / u64::from(BLOCK), space.free_bytes / u64::from(BLOCK));
     reply.statfs(blocks, free, free, space.files, space.free_files, BLOCK, MAX_COMPONENT_BYTES as u32, BLOCK);
 });
 
-respond!(ReplyLock, |reply, conflict: Option<RangeLock>| match conflict {
+respond!(ReplyLock, |reply, conflict: Option<RangeLockInfo>| match conflict {
     None => reply.locked(0, 0, libc::F_UNLCK, 0),
     Some(lock) => {
         let kind = if lock.kind == LockType::Shared { libc::F_RDLCK } else { libc::F_WRLCK };

@@ -7,23 +7,23 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use fuser::{Config, MountOption, Session, SessionACL};
-use ringmaster_client::Directory;
+use ringmaster_client::DirectoryClient;
 use ringmaster_platform::task;
-use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::api::FileSelector;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::attributes::Attributes;
-use crate::cache::Cache;
-use crate::kernel::Kernel;
+use crate::attributes::InodeAttributes;
+use crate::cache::MountCache;
+use crate::kernel::FuseAdapter;
 use crate::mount_point::{self, NAME};
-use crate::remote::Remote;
+use crate::remote::RetryingClient;
 use crate::volume::Volume;
 
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct MountOptions {
     /// The directory to mount.
-    pub remote: FileName,
+    pub remote: FileSelector,
     pub mount_point: PathBuf,
     /// Several mounts may share this folder: each uses a subfolder. Data that could not be committed is kept in
     /// `unsaved`.
@@ -42,10 +42,10 @@ pub struct Options {
     pub timeout: Duration,
 }
 
-impl Options {
+impl MountOptions {
     /// The source as `/etc/fstab` spells it, so that `mount -a` recognises the mount.
     fn source(&self) -> String {
-        let FileName { file_id, path, owner } = self.remote.clone();
+        let FileSelector { file_id, path, owner } = self.remote.clone();
         let by_path = || format!("{}:{}", owner.unwrap_or_default(), path.unwrap_or_default());
         // These characters are syntax in the options of `fusermount3`.
         file_id.map_or_else(by_path, |id| format!("id:{id}")).replace([',', '\\'], "_")
@@ -69,10 +69,10 @@ impl Options {
 }
 
 /// A mounted file system. Call [`Self::run`] at once: it renews locks and commits in the background.
-pub struct Mounted {
+pub struct MountedFileSystem {
     volume: Arc<Volume>,
     mount_point: PathBuf,
-    own: Option<mount_point::FileSystem>,
+    own: Option<mount_point::MountTableEntry>,
     ended: oneshot::Receiver<io::Result<()>>,
 }
 
@@ -80,10 +80,10 @@ pub struct Mounted {
 ///
 /// # Errors
 /// When FUSE is unavailable, the mount point or the cache folder is unusable, or the remote directory cannot be read.
-pub async fn mount(directory: Directory, options: Options) -> Result<Mounted> {
+pub async fn mount(directory: DirectoryClient, options: MountOptions) -> Result<MountedFileSystem> {
     let point = options.mount_point.clone();
     let mount_point = task::spawn_blocking(move || mount_point::prepare(&point)).await??;
-    let root = Attributes::new(&directory.inode(&options.remote).await?, Instant::now());
+    let root = InodeAttributes::new(&directory.inode(&options.remote).await?, Instant::now());
     ensure!(root.is_directory(), "the remote path is a file, not a directory: mount the directory that contains it");
     let folder = std::path::absolute(&options.cache_dir)?;
     let existing = folder.ancestors().find_map(|path| path.canonicalize().ok());
@@ -91,12 +91,12 @@ pub async fn mount(directory: Directory, options: Options) -> Result<Mounted> {
         !existing.is_some_and(|path| path.starts_with(&mount_point)),
         "the cache folder is inside the mount point: choose another with --cache-dir"
     );
-    let cache = Cache::open(&folder, options.cache_bytes)
+    let cache = MountCache::open(&folder, options.cache_bytes)
         .with_context(|| format!("cannot use the cache folder {}", folder.display()))?;
     raise_file_limit();
 
-    let volume = Arc::new(Volume::new(Remote::new(directory, options.timeout), cache, &root));
-    let (kernel, point, config) = (Kernel::new(volume.clone()), mount_point.clone(), options.config());
+    let volume = Arc::new(Volume::new(RetryingClient::new(directory, options.timeout), cache, &root));
+    let (kernel, point, config) = (FuseAdapter::new(volume.clone()), mount_point.clone(), options.config());
     let session = task::spawn_blocking(move || Session::new(kernel, point, &config)).await?.with_context(|| {
         format!(
             "cannot mount at {} (this needs access to /dev/fuse, and root or the package fuse3)",
@@ -104,12 +104,12 @@ pub async fn mount(directory: Directory, options: Options) -> Result<Mounted> {
         )
     })?;
     let own = mount_point::topmost(&mount_point)?;
-    volume.notices.notifier.get_or_init(|| session.notifier());
+    volume.invalidator.notifier.get_or_init(|| session.notifier());
     // Use a thread, not a task: the session runs for as long as any process has a file open, and the runtime would wait
     // for it at exit.
     let (end, ended) = oneshot::channel();
     std::thread::Builder::new().name("fuse".to_owned()).spawn(move || end.send(session.run()).ok())?;
-    Ok(Mounted { volume, mount_point, own, ended })
+    Ok(MountedFileSystem { volume, mount_point, own, ended })
 }
 
 /// Every file with uncommitted data takes a descriptor.
@@ -119,7 +119,7 @@ fn raise_file_limit() {
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).ok();
 }
 
-impl Mounted {
+impl MountedFileSystem {
     /// Serves until the file system is unmounted or `stop` completes, then commits the files that are still open.
     ///
     /// # Errors

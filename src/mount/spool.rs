@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 
 use tempfile::NamedTempFile;
 
-use crate::cache::Cache;
+use crate::cache::MountCache;
 
 /// The longest run in memory. Beyond it, sending the bytes costs more than the file does.
 const MAX_RUN: u64 = 64 << 10;
@@ -18,7 +18,7 @@ const MAX_DIRTY: u64 = 8 << 20;
 const MIN_FREE: u64 = 8 * MAX_DIRTY;
 
 #[derive(Default)]
-pub(crate) struct Spool {
+pub(crate) struct WriteSpool {
     /// The offset of `run`.
     start: u64,
     /// Empty once there is a file.
@@ -27,8 +27,8 @@ pub(crate) struct Spool {
     file: Option<NamedTempFile>,
 }
 
-impl Spool {
-    pub(crate) fn write(&mut self, cache: &Cache, offset: u64, data: &[u8]) -> io::Result<()> {
+impl WriteSpool {
+    pub(crate) fn write(&mut self, cache: &MountCache, offset: u64, data: &[u8]) -> io::Result<()> {
         if self.run.is_empty() {
             self.start = offset;
         }
@@ -58,7 +58,7 @@ impl Spool {
     }
 
     /// Moves the bytes to a file if they are in memory. After an error they remain in memory.
-    pub(crate) fn file(&mut self, cache: &Cache) -> io::Result<&NamedTempFile> {
+    pub(crate) fn file(&mut self, cache: &MountCache) -> io::Result<&NamedTempFile> {
         match &mut self.file {
             Some(file) => Ok(file),
             none => {
@@ -71,7 +71,7 @@ impl Spool {
     }
 
     /// `None` if nothing was written.
-    pub(crate) fn into_file(mut self, cache: &Cache) -> io::Result<Option<NamedTempFile>> {
+    pub(crate) fn into_file(mut self, cache: &MountCache) -> io::Result<Option<NamedTempFile>> {
         if !self.run.is_empty() && self.file(cache).is_err() {
             cache.evict_to(0);
             self.file(cache)?;
@@ -93,11 +93,11 @@ mod tests {
     #[test]
     fn only_one_short_run_stays_in_memory_and_no_byte_is_lost() -> io::Result<()> {
         let folder = tempfile::tempdir()?;
-        let cache = Cache::open(folder.path(), 1 << 30)?;
+        let cache = MountCache::open(folder.path(), 1 << 30)?;
         for (offset, length, in_memory) in
             [(11, 1, true), (12, 5, true), (14, 1, true), (15, 1, false), (9, 2, false), (14, MAX_RUN as usize, false)]
         {
-            let (mut spool, mut expected) = (Spool::default(), vec![0; 14.max(offset + length)]);
+            let (mut spool, mut expected) = (WriteSpool::default(), vec![0; 14.max(offset + length)]);
             for (at, data) in [(10, b"abcd".to_vec()), (offset, vec![b'x'; length])] {
                 spool.write(&cache, at as u64, &data)?;
                 expected[at..at + data.len()].copy_from_slice(&data);
@@ -108,7 +108,7 @@ mod tests {
             assert_eq!(spool.into_file(&cache)?.map(std::fs::read).transpose()?, Some(expected));
         }
         cache.add_dirty(MAX_DIRTY);
-        let mut spool = Spool::default();
+        let mut spool = WriteSpool::default();
         spool.write(&cache, 0, b"a")?;
         assert!(spool.file.is_some());
         Ok(())

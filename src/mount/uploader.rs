@@ -4,25 +4,25 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use ringmaster_client::Directory;
+use ringmaster_client::DirectoryClient;
 use ringmaster_platform::task;
-use ringmaster_protocol::fs::{Edit, Inode, Patch};
+use ringmaster_protocol::fs::{EditParams, InodeInfo, PatchParams};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::Result;
-use crate::calls::Progress;
-use crate::remote::{Remote, by_id, stale_if_missing};
+use crate::calls::UploadActivity;
+use crate::remote::{RetryingClient, by_id, stale_if_missing};
 
 /// The largest body of a patch. It is held in memory until the response arrives.
 pub(crate) const PATCH_BYTES: u64 = 16 << 20;
 
 #[derive(Clone)]
-pub(crate) struct Uploader {
-    remote: Arc<Remote>,
-    progress: Arc<Progress>,
+pub(crate) struct PatchUploader {
+    remote: Arc<RetryingClient>,
+    progress: Arc<UploadActivity>,
     /// One permit per byte of the patches in memory.
     memory: Arc<Semaphore>,
     /// Stops the early uploads, and waits for them.
@@ -30,18 +30,18 @@ pub(crate) struct Uploader {
 }
 
 /// A draft that is discarded when this is dropped, unless it was committed.
-pub(crate) struct Draft {
+pub(crate) struct DraftGuard {
     pub id: u64,
-    directory: Option<Directory>,
+    directory: Option<DirectoryClient>,
 }
 
-impl Draft {
+impl DraftGuard {
     pub(crate) fn committed(mut self) {
         self.directory = None;
     }
 }
 
-impl Drop for Draft {
+impl Drop for DraftGuard {
     fn drop(&mut self) {
         if let Some(directory) = self.directory.take() {
             discard_draft(directory, self.id);
@@ -50,12 +50,12 @@ impl Drop for Draft {
 }
 
 /// Does not wait: a draft that cannot be closed expires.
-pub(crate) fn discard_draft(directory: Directory, id: u64) {
+pub(crate) fn discard_draft(directory: DirectoryClient, id: u64) {
     task::spawn(async move { directory.close_draft(id).await.ok() });
 }
 
-impl Uploader {
-    pub(crate) fn new(remote: Arc<Remote>, progress: Arc<Progress>) -> Self {
+impl PatchUploader {
+    pub(crate) fn new(remote: Arc<RetryingClient>, progress: Arc<UploadActivity>) -> Self {
         Self { remote, progress, memory: Semaphore::new(4 * PATCH_BYTES as usize).into(), early: Arc::default() }
     }
 
@@ -76,7 +76,7 @@ impl Uploader {
     }
 
     /// Unlike dropping the draft, this waits, so that the next draft has its quota.
-    pub(crate) async fn close_draft(&self, mut draft: Draft) {
+    pub(crate) async fn close_draft(&self, mut draft: DraftGuard) {
         if let Some(directory) = draft.directory.take() {
             self.remote.closed.run_until_cancelled(directory.close_draft(draft.id)).await;
         }
@@ -87,22 +87,28 @@ impl Uploader {
         self.memory.acquire_many(bytes as u32).await.ok()
     }
 
-    pub(crate) async fn open_draft(&self, file_id: u64, empty: bool) -> Result<Draft> {
+    pub(crate) async fn open_draft(&self, file_id: u64, empty: bool) -> Result<DraftGuard> {
         let opened = self.remote.call(|it| async move { it.open_draft(file_id, empty).await }).await;
-        Ok(Draft { id: opened.map_err(stale_if_missing)?.id, directory: Some(self.remote.directory.clone()) })
+        Ok(DraftGuard { id: opened.map_err(stale_if_missing)?.id, directory: Some(self.remote.directory.clone()) })
     }
 
-    pub(crate) async fn patch(&self, file_id: u64, patch: &Patch, bases: &[u64], body: &Bytes) -> Result<Inode> {
+    pub(crate) async fn patch(
+        &self,
+        file_id: u64,
+        patch: &PatchParams,
+        bases: &[u64],
+        body: &Bytes,
+    ) -> Result<InodeInfo> {
         let sent = self
             .remote
             .call(|it| async move { it.patch_based_on(&by_id(file_id), patch, bases, body.clone()).await })
             .await;
-        sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)
+        sent.inspect(|_| self.progress.record()).map_err(stale_if_missing)
     }
 
     /// Returns the size of the draft.
-    pub(crate) async fn patch_draft(&self, draft: u64, edit: &Edit, body: &Bytes) -> Result<u64> {
+    pub(crate) async fn patch_draft(&self, draft: u64, edit: &EditParams, body: &Bytes) -> Result<u64> {
         let sent = self.remote.call(|it| async move { it.patch_draft(draft, edit, body.clone()).await }).await;
-        Ok(sent.inspect(|_| self.progress.note()).map_err(stale_if_missing)?.size)
+        Ok(sent.inspect(|_| self.progress.record()).map_err(stale_if_missing)?.size)
     }
 }

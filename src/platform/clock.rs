@@ -8,46 +8,46 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 pub use crate::host::Clock;
 
 /// A clock offset above this many milliseconds is logged. An estimate: without NTP, a clock drifts this far in weeks.
-pub const WRONG_MS: u64 = 30_000;
+pub const CLOCK_SKEW_WARNING_MS: u64 = 30_000;
 
 /// A shared source of local time, the cluster's agreed time, and randomness.
 #[derive(Clone)]
 pub struct SharedClock {
-    own: Arc<dyn Clock>,
-    agreed: Arc<Agreed>,
+    local: Arc<dyn Clock>,
+    offset: Arc<ClusterClockOffset>,
 }
 
 /// The offset between this machine's clock and the time that the cluster's machines agree on.
 #[derive(Default)]
-struct Agreed {
+struct ClusterClockOffset {
     /// Milliseconds by which the agreed time is ahead of this machine's clock.
     ahead_ms: AtomicI64,
     /// [`SharedClock::origin_ms`] when `ahead_ms` was measured.
     origin_ms: AtomicI64,
     /// The offset has been measured at least once.
-    told: AtomicBool,
-    said: AtomicBool,
+    is_known: AtomicBool,
+    has_warned: AtomicBool,
 }
 
 impl SharedClock {
     pub fn new(clock: impl Clock) -> Self {
-        Self { own: Arc::new(clock), agreed: Arc::default() }
+        Self { local: Arc::new(clock), offset: Arc::default() }
     }
 
     /// This machine's clock, which in the simulator is the simulated machine's.
     pub fn system() -> Self {
         match crate::host::current() {
-            Some(host) => Self { own: host.clock(), agreed: Arc::default() },
+            Some(host) => Self { local: host.clock(), offset: Arc::default() },
             None => Self::new(SystemClock { origin: Instant::now() }),
         }
     }
 
     pub fn monotonic(&self) -> Duration {
-        self.own.monotonic()
+        self.local.monotonic()
     }
 
     pub fn wall_ms(&self) -> u64 {
-        self.own.wall_ms()
+        self.local.wall_ms()
     }
 
     /// Unix milliseconds by the time that the cluster's machines agree on. Use it for all times exchanged between
@@ -58,18 +58,18 @@ impl SharedClock {
 
     /// As `agreed_ms`, but `None` until the offset is known.
     pub fn told_ms(&self) -> Option<u64> {
-        self.agreed.told.load(Ordering::Acquire).then(|| self.agreed_ms())
+        self.offset.is_known.load(Ordering::Acquire).then(|| self.agreed_ms())
     }
 
     /// By how many milliseconds the agreed time is ahead of this machine's clock.
     pub fn ahead_ms(&self) -> i64 {
-        let ahead_ms = self.agreed.ahead_ms.load(Ordering::Relaxed);
-        if ahead_ms.unsigned_abs() <= WRONG_MS {
+        let ahead_ms = self.offset.ahead_ms.load(Ordering::Relaxed);
+        if ahead_ms.unsigned_abs() <= CLOCK_SKEW_WARNING_MS {
             return ahead_ms;
         }
-        // A clock that has been set right since the measurement must not be corrected twice. No certificate would be valid
-        // at the resulting time, so no connection could bring a new measurement.
-        let stepped_ms = self.origin_ms().saturating_sub(self.agreed.origin_ms.load(Ordering::Relaxed));
+        // A clock that has been set right since the measurement must not be corrected twice. No certificate would be
+        // valid at the resulting time, so no connection could bring a new measurement.
+        let stepped_ms = self.origin_ms().saturating_sub(self.offset.origin_ms.load(Ordering::Relaxed));
         let was_corrected = stepped_ms.abs_diff(ahead_ms) < stepped_ms.unsigned_abs();
         if was_corrected { 0 } else { ahead_ms }
     }
@@ -82,35 +82,35 @@ impl SharedClock {
 
     /// Records the offset to the agreed time, learned from `source`. Logs once when the local clock becomes wrong, and
     /// once when it is right again.
-    pub fn agree(&self, ahead_ms: i64, with: &str) {
-        self.agreed.origin_ms.store(self.origin_ms(), Ordering::Relaxed);
-        self.agreed.ahead_ms.store(ahead_ms, Ordering::Relaxed);
-        self.agreed.told.store(true, Ordering::Release);
-        let wrong = ahead_ms.unsigned_abs() > WRONG_MS;
-        if self.agreed.said.swap(wrong, Ordering::Relaxed) == wrong {
+    pub fn agree(&self, ahead_ms: i64, source: &str) {
+        self.offset.origin_ms.store(self.origin_ms(), Ordering::Relaxed);
+        self.offset.ahead_ms.store(ahead_ms, Ordering::Relaxed);
+        self.offset.is_known.store(true, Ordering::Release);
+        let is_skewed = ahead_ms.unsigned_abs() > CLOCK_SKEW_WARNING_MS;
+        if self.offset.has_warned.swap(is_skewed, Ordering::Relaxed) == is_skewed {
             return;
         }
-        let (seconds, way) = (ahead_ms.unsigned_abs() / 1000, if ahead_ms > 0 { "behind" } else { "ahead of" });
-        if wrong {
+        let (seconds, direction) = (ahead_ms.unsigned_abs() / 1000, if ahead_ms > 0 { "behind" } else { "ahead of" });
+        if is_skewed {
             tracing::warn!(
                 seconds,
-                "this machine's clock is {seconds} s {way} that of {with}: correct it, preferably with NTP; until then \
+                "this machine's clock is {seconds} s {direction} that of {source}: correct it, preferably with NTP; until then \
                  the cluster uses the time of the majority"
             );
         } else {
-            tracing::info!("this machine's clock agrees with that of {with} again");
+            tracing::info!("this machine's clock agrees with that of {source} again");
         }
     }
 
     /// Records the current agreed time, which `source` has just reported.
-    pub fn agreed_is(&self, now_ms: u64, with: &str) {
+    pub fn agreed_is(&self, now_ms: u64, source: &str) {
         let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
-        self.agree(signed(now_ms).saturating_sub(signed(self.wall_ms())), with);
+        self.agree(signed(now_ms).saturating_sub(signed(self.wall_ms())), source);
     }
 
     pub fn random<const N: usize>(&self) -> [u8; N] {
         let mut bytes = [0; N];
-        self.own.fill_random(&mut bytes);
+        self.local.fill_random(&mut bytes);
         bytes
     }
 
@@ -152,9 +152,9 @@ mod tests {
 
     use super::*;
 
-    struct Settable(Arc<AtomicU64>);
+    struct ManualWallClock(Arc<AtomicU64>);
 
-    impl Clock for Settable {
+    impl Clock for ManualWallClock {
         fn monotonic(&self) -> Duration {
             Duration::ZERO
         }
@@ -167,12 +167,12 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_clock_that_is_set_right_is_not_corrected_twice() {
+    fn corrected_clock_is_not_offset_twice() {
         const NOW_MS: u64 = 1_800_000_000_000;
         const MONTH_MS: u64 = 30 * 24 * 3600 * 1000;
         for wrong_ms in [NOW_MS + MONTH_MS, NOW_MS - MONTH_MS] {
             let wall_ms = Arc::new(AtomicU64::new(wrong_ms));
-            let clock = SharedClock::new(Settable(Arc::clone(&wall_ms)));
+            let clock = SharedClock::new(ManualWallClock(Arc::clone(&wall_ms)));
             clock.agreed_is(NOW_MS, "the cluster");
             assert_eq!(clock.agreed_ms(), NOW_MS);
             wall_ms.store(wrong_ms + 500, Ordering::Relaxed);

@@ -1,4 +1,5 @@
-//! Passes a value of any type through code that is not generic, so that the code is compiled once instead of once per type.
+//! Passes a value of any type through code that is not generic, so that the code is compiled once instead of once per
+//! type.
 
 use std::any::Any;
 

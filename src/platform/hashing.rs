@@ -1,8 +1,8 @@
 //! SHA-256 and MD5 of file data.
 //!
-//! SHA-256 is ring's, whose assembly takes three fifths of the time of the crate `sha2` on processors without SHA instructions.
-//! Where there are such instructions, both use them. `sha2` remains for hashes whose state is stored, so that another node can
-//! resume them, and in `domain`, which is below this crate.
+//! SHA-256 is ring's, whose assembly takes three fifths of the time of the crate `sha2` on processors without SHA
+//! instructions. Where there are such instructions, both use them. `sha2` remains for hashes whose state is stored, so
+//! that another node can resume them, and in `domain`, which is below this crate.
 
 mod md5;
 
@@ -16,9 +16,9 @@ use ringmaster_types::Sha256;
 
 /// An incremental SHA-256 computation.
 #[derive(Clone)]
-pub struct Hasher(Context);
+pub struct Sha256Hasher(Context);
 
-impl Hasher {
+impl Sha256Hasher {
     pub fn new() -> Self {
         Self(Context::new(&SHA256))
     }
@@ -34,33 +34,34 @@ impl Hasher {
     }
 }
 
-impl Default for Hasher {
+impl Default for Sha256Hasher {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl fmt::Debug for Hasher {
+impl fmt::Debug for Sha256Hasher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Hasher(…)")
+        f.write_str("Sha256Hasher(…)")
     }
 }
 
 /// The digest of some bytes.
 pub fn sha256(bytes: impl AsRef<[u8]>) -> Sha256 {
-    let mut hasher = Hasher::new();
+    let mut hasher = Sha256Hasher::new();
     hasher.update(bytes);
     hasher.finish()
 }
 
 /// Adds `bytes` to each hash that is given.
 ///
-/// Each hash is a chain of dependent instructions, so a processor runs several at once if they alternate block by block. With
-/// SHA instructions, all three take 2.0 s per GiB this way and 3.0 s one after another; MD5 alone takes 1.6 s.
+/// Each hash is a chain of dependent instructions, so a processor runs several at once if they alternate block by
+/// block. With SHA instructions, all three take 2.0 s per GiB this way and 3.0 s one after another; MD5 alone takes 1.6
+/// s.
 #[inline(never)]
 pub fn update_together(
     md5: Option<&mut Md5Hasher>,
-    sha256: Option<&mut Hasher>,
+    sha256: Option<&mut Sha256Hasher>,
     resumable: Option<&mut sha2::Sha256>,
     bytes: &[u8],
 ) {
@@ -88,10 +89,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_sha_256_in_whatever_pieces_the_bytes_come() {
+    fn sha256_is_independent_of_chunking() {
         let of_abc = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         assert_eq!(sha256("abc").to_string(), of_abc);
-        let mut hasher = Hasher::default();
+        let mut hasher = Sha256Hasher::default();
         hasher.update("a");
         let half = hasher.clone();
         hasher.update(b"bc");
@@ -107,7 +108,7 @@ mod tests {
         let alone = alone.finish();
         for (chosen, piece) in (0..8).flat_map(|chosen| [1, 7, 63, 64, 65, 200, 1000].map(|piece| (chosen, piece))) {
             let mut md5 = (chosen & 1 != 0).then(Md5Hasher::new);
-            let mut plain = (chosen & 2 != 0).then(Hasher::new);
+            let mut plain = (chosen & 2 != 0).then(Sha256Hasher::new);
             let mut resumable = (chosen & 4 != 0).then(sha2::Sha256::new);
             for piece in bytes.chunks(piece) {
                 update_together(md5.as_mut(), plain.as_mut(), resumable.as_mut(), piece);

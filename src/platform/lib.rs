@@ -1,7 +1,7 @@
 //! Access to the local machine: time and randomness, tasks, files, and hashing.
 //!
-//! This crate knows nothing about clusters. Servers reach the machine only through [`clock`], [`task`] and [`fs`], so that
-//! the simulator can replace it. Start with [`host`].
+//! This crate knows nothing about clusters. Servers reach the machine only through [`clock`], [`task`] and [`fs`], so
+//! that the simulator can replace it. Start with [`host`].
 
 pub mod clock;
 pub mod crc;

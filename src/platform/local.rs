@@ -15,7 +15,7 @@ use crate::shell::quote_path;
 
 /// The type of a file system entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum LocalFileKind {
     File,
     Directory,
     Link,
@@ -25,7 +25,7 @@ pub enum Kind {
     Socket,
 }
 
-impl Kind {
+impl LocalFileKind {
     pub fn of(found: FileType) -> Self {
         if found.is_file() {
             Self::File
@@ -45,7 +45,7 @@ impl Kind {
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for LocalFileKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::File => "a file",
@@ -66,17 +66,17 @@ impl fmt::Display for Kind {
 pub fn open_file(path: &Path) -> io::Result<File> {
     // Check before opening, which has side effects on some devices, and again afterwards, because the path may have
     // changed.
-    must_be_file(fs::metadata(path)?.file_type())?;
+    ensure_regular_file(fs::metadata(path)?.file_type())?;
     let file = File::options().read(true).custom_flags(flags(OFlags::NONBLOCK | OFlags::NOCTTY)).open(path)?;
-    must_be_file(file.metadata()?.file_type())?;
+    ensure_regular_file(file.metadata()?.file_type())?;
     Ok(file)
 }
 
 /// Reads a private text file, such as a key or a token, in any encoding that [`crate::text::decode`] accepts.
 ///
 /// # Errors
-/// As [`open_file`]; of kind `PermissionDenied` if its group or others may read or write it, with the command that fixes
-/// that; of kind `InvalidData` if it is not text.
+/// As [`open_file`]; of kind `PermissionDenied` if its group or others may read or write it, with the command that
+/// fixes that; of kind `InvalidData` if it is not text.
 pub fn read_secret(path: &Path) -> io::Result<String> {
     let mut file = open_file(path)?;
     // Check the open file, because the path may have changed.
@@ -98,13 +98,13 @@ pub fn read_secret(path: &Path) -> io::Result<String> {
 /// As [`open_file`].
 pub fn open_private(path: &Path) -> io::Result<File> {
     match fs::symlink_metadata(path) {
-        Ok(found) => must_be_file(found.file_type())?,
+        Ok(found) => ensure_regular_file(found.file_type())?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }
-    let wary = flags(OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::NOFOLLOW);
-    let file = private().create(true).custom_flags(wary).open(path)?;
-    must_be_file(file.metadata()?.file_type())?;
+    let safe_flags = flags(OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::NOFOLLOW);
+    let file = private().create(true).custom_flags(safe_flags).open(path)?;
+    ensure_regular_file(file.metadata()?.file_type())?;
     Ok(file)
 }
 
@@ -133,17 +133,17 @@ pub fn private() -> OpenOptions {
 /// # Errors
 /// If a folder cannot be created or synced.
 pub fn make_folders(path: &Path, mode: u32) -> io::Result<()> {
-    let lacking: Vec<&Path> =
+    let missing: Vec<&Path> =
         path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists()).collect();
     DirBuilder::new().recursive(true).mode(mode).create(path)?;
-    lacking.into_iter().try_for_each(|folder| sync_folder(folder_of(folder)))
+    missing.into_iter().try_for_each(|folder| sync_folder(folder_of(folder)))
 }
 
 /// Removes a folder's group and other permissions, which also protects everything below it.
 ///
 /// # Errors
 /// If the folder is missing or belongs to another user; the latter error says what to do.
-pub fn close_folder(path: &Path) -> io::Result<()> {
+pub fn make_folder_private(path: &Path) -> io::Result<()> {
     let mode = fs::metadata(path)?.permissions().mode() & 0o7777;
     if mode & 0o077 == 0 {
         return Ok(());
@@ -163,8 +163,8 @@ pub fn close_folder(path: &Path) -> io::Result<()> {
 /// A file's modification time in Unix milliseconds; `None` before 1970.
 pub fn modified_ms(found: &Metadata) -> Option<u64> {
     let seconds = u64::try_from(found.mtime()).ok()?;
-    let thousandths = u64::try_from(found.mtime_nsec() / 1_000_000).ok()?;
-    seconds.checked_mul(1000)?.checked_add(thousandths)
+    let millis = u64::try_from(found.mtime_nsec() / 1_000_000).ok()?;
+    seconds.checked_mul(1000)?.checked_add(millis)
 }
 
 /// Sets an open file's modification time, in Unix milliseconds.
@@ -206,9 +206,9 @@ pub fn flags(flags: OFlags) -> i32 {
     flags.bits().cast_signed()
 }
 
-fn must_be_file(found: FileType) -> io::Result<()> {
-    match Kind::of(found) {
-        Kind::File => Ok(()),
+fn ensure_regular_file(found: FileType) -> io::Result<()> {
+    match LocalFileKind::of(found) {
+        LocalFileKind::File => Ok(()),
         kind => Err(io::Error::new(io::ErrorKind::InvalidInput, format!("it is {kind}, not a file"))),
     }
 }
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_are_made_with_those_above_them() {
+    fn creates_missing_parent_folders() {
         let dir = tempfile::tempdir().expect("a directory");
         let mode = |path: &Path| fs::metadata(path).expect("there").permissions().mode() & 0o777;
         let (deep, above) = (dir.path().join("a/b/c"), dir.path().join("a"));
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_gets_the_time_that_it_had() {
+    fn modification_time_round_trips() {
         let dir = tempfile::tempdir().expect("a directory");
         let file = File::create(dir.path().join("file")).expect("made");
         for at_ms in [0, 1_000_000_000_007, 1_700_000_000_999] {
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_but_files_is_opened_and_nothing_is_waited_for() {
+    fn opens_only_regular_files_without_blocking() {
         let dir = tempfile::tempdir().expect("a directory");
         let at = |name: &str| dir.path().join(name);
         fs::write(at("file"), "x").expect("written");

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::api::FileName;
+use super::api::FileSelector;
 
 /// `POST /signup`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Signup {
+pub struct SignupRequest {
     pub username: String,
     pub password: String,
     /// Creates the first account of a cluster, and no other.
@@ -23,7 +23,7 @@ pub struct Signup {
 /// `POST /login`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LogIn {
+pub struct LoginRequest {
     pub username: String,
     /// The password, or a one-time code of an admin.
     pub password: String,
@@ -36,14 +36,14 @@ pub struct LogIn {
 /// from the provider has a cookie instead.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct IssuerToken {
+pub struct OidcTokenRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
 }
 
 /// `GET /oidc/identity`: the caller's login methods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WaysIn {
+pub struct LoginMethodsResponse {
     /// Whether there is a password.
     pub password: bool,
     /// The identity provider that the account is linked to; null for none.
@@ -55,7 +55,7 @@ pub struct WaysIn {
 /// Who may sign up after the first account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum SignupMode {
+pub enum SignupModeName {
     #[default]
     Open,
     /// Only holders of an admin's invitation.
@@ -67,7 +67,7 @@ pub enum SignupMode {
 /// `POST /admin/invites`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct MakeInvite {
+pub struct CreateInviteRequest {
     /// One minute to 30 days; a week by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
@@ -75,7 +75,7 @@ pub struct MakeInvite {
 
 /// A new invitation. Its code is shown only in this response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MadeInvite {
+pub struct CreateInviteResponse {
     pub invite: String,
     pub invite_id: String,
     pub expires_at: String,
@@ -93,14 +93,14 @@ pub struct InviteInfo {
 
 /// Sorted by expiry time, earliest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Invites {
+pub struct InviteList {
     pub invites: Vec<InviteInfo>,
 }
 
 /// `POST /admin/invites/revoke`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RevokeInvite {
+pub struct RevokeInviteRequest {
     pub invite_id: String,
 }
 
@@ -108,7 +108,7 @@ pub struct RevokeInvite {
 /// the account.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AdminReset {
+pub struct AdminResetRequest {
     pub username: String,
     pub password: String,
 }
@@ -116,7 +116,7 @@ pub struct AdminReset {
 /// `POST /password`: also ends the user's other sessions. The response is 204.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ChangePassword {
+pub struct ChangePasswordRequest {
     pub old_password: String,
     pub new_password: String,
 }
@@ -136,7 +136,7 @@ pub struct CallerInfo {
 /// `POST /account`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SetAccount {
+pub struct SetAccountRequest {
     /// Whether shares from users without a common group stay pending until the caller accepts them.
     pub asks_first: bool,
 }
@@ -159,14 +159,14 @@ pub struct SessionInfo {
 
 /// The most recently used first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sessions {
+pub struct SessionList {
     pub sessions: Vec<SessionInfo>,
 }
 
 /// `POST /sessions/end`, with one of the three fields. The response is 204.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct EndSessions {
+pub struct EndSessionsRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_id: Option<String>,
     /// Ends all sessions except the current one.
@@ -179,20 +179,20 @@ pub struct EndSessions {
 /// `POST /admin/users`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AddUser {
+pub struct AddUserRequest {
     pub username: String,
 }
 
 /// `POST /admin/users/reset`: invalidates the user's password and all sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ResetUser {
+pub struct ResetUserRequest {
     pub username: String,
 }
 
 /// A one-time code with which a user sets a password. It is shown only in this response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UserCode {
+pub struct OneTimeCodeResponse {
     pub username: String,
     /// Sent as the password of a `/login` with `new_password`.
     pub code: String,
@@ -202,7 +202,7 @@ pub struct UserCode {
 /// `POST /admin/users/set`. Omitted fields stay unchanged. The response describes the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SetUser {
+pub struct SetUserRequest {
     pub username: String,
     /// A disabled user's sessions are invalid, and logins are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -214,7 +214,7 @@ pub struct SetUser {
 /// `POST /admin/users/remove`. The response describes the user, who stays listed until all files are transferred.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RemoveUser {
+pub struct RemoveUserRequest {
     pub username: String,
     /// The user who receives the files, in a directory named after the removed user. By default they go to the admin's
     /// trash.
@@ -224,9 +224,9 @@ pub struct RemoveUser {
 
 /// `POST /shares/leave`: gives up a share that the caller has received. The response is 204.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LeaveShare {
+pub struct LeaveShareRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     /// Gives up the share of this group instead. The caller must manage the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
@@ -252,7 +252,7 @@ pub struct AuditEntry {
 
 /// A page of the audit log, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Audit {
+pub struct AuditEntryList {
     pub entries: Vec<AuditEntry>,
     /// The number that the next page begins with.
     pub next: Option<u64>,
@@ -263,15 +263,15 @@ pub struct Audit {
 #[non_exhaustive]
 pub struct AuditReport {
     #[serde(flatten)]
-    pub audit: Audit,
-    /// From `id:25` to `owner:/path`: the current path, or the last one of a file in the trash. A permanently deleted file
-    /// is absent.
+    pub audit: AuditEntryList,
+    /// From `id:25` to `owner:/path`: the current path, or the last one of a file in the trash. A permanently deleted
+    /// file is absent.
     #[serde(default)]
     pub paths: BTreeMap<String, String>,
 }
 
 impl AuditReport {
-    pub const fn new(audit: Audit, paths: BTreeMap<String, String>) -> Self {
+    pub const fn new(audit: AuditEntryList, paths: BTreeMap<String, String>) -> Self {
         Self { audit, paths }
     }
 }

@@ -3,14 +3,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::accounts::SignupMode;
-use super::api::{FileAtRisk, Ring};
-use super::join::SignedToken;
+use super::accounts::SignupModeName;
+use super::api::{FileAtRisk, RingInfo};
+use super::join::SignedJoinToken;
 use ringmaster_types::ServerUuid;
 
 /// The cluster-wide settings: the response of `GET` and `POST /admin/policy`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Policy {
+pub struct PolicyResponse {
     /// How many copies a file has, 1 to 5.
     pub copies: u32,
     /// How long a dropped copy stays on its disk.
@@ -49,7 +49,7 @@ pub struct Policy {
     pub part_min_bytes: u64,
     /// Who may sign up after the first account.
     #[serde(default)]
-    pub signup_mode: SignupMode,
+    pub signup_mode: SignupModeName,
     /// How long audit rows are retained.
     #[serde(default)]
     pub audit_ms: u64,
@@ -97,7 +97,7 @@ pub struct PolicyChange {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part_min_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub signup_mode: Option<SignupMode>,
+    pub signup_mode: Option<SignupModeName>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audit_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -111,9 +111,9 @@ pub struct PolicyChange {
 #[non_exhaustive]
 pub struct FullPolicy {
     #[serde(flatten)]
-    pub base: Policy,
-    /// The number of machines that must hold a copy before a write is acknowledged, 1 to 5. A value above `copies` has the
-    /// effect of `copies`.
+    pub base: PolicyResponse,
+    /// The number of machines that must hold a copy before a write is acknowledged, 1 to 5. A value above `copies` has
+    /// the effect of `copies`.
     #[serde(default = "one")]
     pub min_copies: u32,
     /// How long an orphan is kept after it was found.
@@ -122,7 +122,7 @@ pub struct FullPolicy {
 }
 
 impl FullPolicy {
-    pub const fn new(base: Policy, min_copies: u32, garbage_quarantine_ms: u64) -> Self {
+    pub const fn new(base: PolicyResponse, min_copies: u32, garbage_quarantine_ms: u64) -> Self {
         Self { base, min_copies, garbage_quarantine_ms }
     }
 }
@@ -150,8 +150,8 @@ pub struct FullPolicyChange {
 pub struct RingReport {
     #[serde(flatten)]
     pub status: RingStatus,
-    /// From a server id, in decimal, to the bytes that the server can still store. A server without a recent heartbeat is
-    /// absent.
+    /// From a server id, in decimal, to the bytes that the server can still store. A server without a recent heartbeat
+    /// is absent.
     #[serde(default)]
     pub free_bytes: std::collections::BTreeMap<String, u64>,
 }
@@ -167,13 +167,13 @@ impl RingReport {
 #[non_exhaustive]
 pub struct RingStatus {
     #[serde(flatten)]
-    pub ring: Ring,
+    pub ring: RingInfo,
     /// The effective value, which is never above `copies`.
     #[serde(default = "one")]
     pub min_copies: u32,
     /// In the order of their names.
     #[serde(default)]
-    pub machines: Vec<Machine>,
+    pub machines: Vec<MachineInfo>,
     /// Sentences for the operator: writes are refused for lack of machines, or copies have to share one.
     #[serde(default)]
     pub warnings: Vec<String>,
@@ -184,7 +184,7 @@ pub struct RingStatus {
 }
 
 impl RingStatus {
-    pub const fn new(ring: Ring, min_copies: u32, machines: Vec<Machine>, warnings: Vec<String>) -> Self {
+    pub const fn new(ring: RingInfo, min_copies: u32, machines: Vec<MachineInfo>, warnings: Vec<String>) -> Self {
         Self { ring, min_copies, machines, warnings, paths: std::collections::BTreeMap::new() }
     }
 }
@@ -192,12 +192,12 @@ impl RingStatus {
 /// A machine and the file servers that run on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Machine {
+pub struct MachineInfo {
     pub name: String,
     pub servers: Vec<u64>,
 }
 
-impl Machine {
+impl MachineInfo {
     pub const fn new(name: String, servers: Vec<u64>) -> Self {
         Self { name, servers }
     }
@@ -206,7 +206,7 @@ impl Machine {
 /// `POST /admin/drain`: starts or cancels the drain of a file server. The response describes the server, as in `/ring`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Drain {
+pub struct DrainRequest {
     pub server_id: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cancel: bool,
@@ -216,14 +216,14 @@ pub struct Drain {
 /// `within_ms`, and they are valid again when it returns. The response describes the server, as in `/ring`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Restart {
+pub struct RestartRequest {
     pub server_id: u64,
     /// Ten minutes by default, at most a day; 0 cancels the announcement.
-    #[serde(default = "Restart::usual")]
+    #[serde(default = "RestartRequest::usual")]
     pub within_ms: u64,
 }
 
-impl Restart {
+impl RestartRequest {
     /// The default of `within_ms`: long enough for a machine to restart.
     pub const fn usual() -> u64 {
         10 * 60 * 1000
@@ -233,14 +233,14 @@ impl Restart {
 /// `POST /admin/remove`: removes an empty file server. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Remove {
+pub struct RemoveServerRequest {
     pub server_id: u64,
 }
 
 /// `POST /admin/rebalance`: starts or stops rebalancing. The response is 204.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Rebalance {
+pub struct RebalanceRequest {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop: bool,
 }
@@ -248,7 +248,7 @@ pub struct Rebalance {
 /// `POST /admin/backup/hold`: suspends the deletion of garbage for `ttl_ms`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Hold {
+pub struct HoldRequest {
     /// 32 hexadecimal digits, chosen by the client.
     pub hold_id: String,
     pub ttl_ms: u64,
@@ -260,13 +260,13 @@ pub struct Hold {
 /// `POST /admin/backup/release`: ends a hold. The response is 204, even if it has already ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Release {
+pub struct ReleaseHoldRequest {
     pub hold_id: String,
 }
 
 /// The query of `GET /admin/backup/blob`, which returns a blob that a backup's index references.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlobOfBackup {
+pub struct BackupBlobQuery {
     /// 32 hexadecimal digits.
     pub blob_id: String,
     pub size: u64,
@@ -278,13 +278,13 @@ pub struct BlobOfBackup {
 /// `POST /admin/scrub`: starts a scrub on one file server, or on all that are up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Scrub {
+pub struct ScrubRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_id: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Scrubbing {
+pub struct ScrubResponse {
     /// The servers that are scrubbing.
     pub started: Vec<u64>,
     /// The servers that are up, but to which the request failed.
@@ -328,7 +328,7 @@ pub struct RingPlan {
 /// with status 202 until it is done and then 200. Repeating the request continues the change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AddMember {
+pub struct AddMemberRequest {
     pub node_id: u64,
     /// The node's URL for users and file servers.
     pub url: String,
@@ -338,18 +338,18 @@ pub struct AddMember {
 
 /// `GET /members`: the information that a new directory node needs to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Members {
+pub struct MembersResponse {
     /// An id that no directory node ever had.
     pub free_id: u64,
     /// The current members.
-    pub members: Vec<AddMember>,
+    pub members: Vec<AddMemberRequest>,
 }
 
 /// `POST /admin/members/address`: sets the new addresses of a directory node. The node must be running at them, and its
 /// configuration must match. The response is as for `POST /admin/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SetAddress {
+pub struct SetAddressRequest {
     pub node_id: u64,
     /// The node's URL for users and file servers.
     pub url: String,
@@ -360,7 +360,7 @@ pub struct SetAddress {
 /// `POST /admin/members/remove`: permanently removes a directory node. The response is as for `POST /admin/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RemoveMember {
+pub struct RemoveMemberRequest {
     pub node_id: u64,
     /// Proceeds even if no quorum of the remaining nodes is reachable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -371,7 +371,7 @@ pub struct RemoveMember {
 /// `POST /admin/members`, with the new leader's id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Transfer {
+pub struct TransferLeadershipRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_id: Option<u64>,
 }
@@ -379,7 +379,7 @@ pub struct Transfer {
 /// `GET /admin/check`, and the response to `POST /admin/check`: the most recent full check of the directory's replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct ReplicaCheck {
+pub struct ReplicaCheckResponse {
     /// The log entry at which every node hashes its state; `None` before the first check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
@@ -390,7 +390,7 @@ pub struct ReplicaCheck {
     pub nodes: Vec<NodeCheck>,
 }
 
-impl ReplicaCheck {
+impl ReplicaCheckResponse {
     /// Derives `done` and `agree` from the nodes' results.
     pub fn new(index: Option<u64>, nodes: Vec<NodeCheck>) -> Self {
         let done = index.is_some() && nodes.iter().all(|node| node.digest.is_some() || node.damaged || !node.reachable);
@@ -452,7 +452,7 @@ pub enum MemberStage {
 /// Body of `POST /admin/join-token`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct JoinTokenAsked {
+pub struct JoinTokenRequest {
     /// The token's lifetime: one second to 30 days, an hour by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
@@ -462,9 +462,9 @@ pub struct JoinTokenAsked {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JoinTokenMade {
+pub struct JoinTokenResponse {
     /// Allows its holder to add one file server.
-    pub token: SignedToken,
+    pub token: SignedJoinToken,
     /// RFC 3339.
     pub expires_at: String,
 }
@@ -477,15 +477,15 @@ mod tests {
     fn a_misspelt_field_is_refused() {
         assert!(serde_json::from_str::<PolicyChange>(r#"{"copies":3}"#).is_ok());
         assert!(serde_json::from_str::<PolicyChange>(r#"{"copy":3}"#).is_err());
-        assert!(serde_json::from_str::<Drain>(r#"{"server_id":1,"cancel":true}"#).is_ok());
-        assert!(serde_json::from_str::<Drain>(r#"{"server_id":1,"undo":true}"#).is_err());
-        assert!(serde_json::from_str::<Scrub>(r#"{"server":1}"#).is_err());
+        assert!(serde_json::from_str::<DrainRequest>(r#"{"server_id":1,"cancel":true}"#).is_ok());
+        assert!(serde_json::from_str::<DrainRequest>(r#"{"server_id":1,"undo":true}"#).is_err());
+        assert!(serde_json::from_str::<ScrubRequest>(r#"{"server":1}"#).is_err());
     }
 
     #[test]
-    fn what_is_not_given_is_not_sent() {
+    fn omits_unset_fields() {
         let change = PolicyChange { copies: Some(3), ..PolicyChange::default() };
         assert_eq!(serde_json::to_string(&change).expect("serializes"), r#"{"copies":3}"#);
-        assert_eq!(serde_json::to_string(&Rebalance::default()).expect("serializes"), "{}");
+        assert_eq!(serde_json::to_string(&RebalanceRequest::default()).expect("serializes"), "{}");
     }
 }

@@ -20,13 +20,13 @@ pub const REQUEST_ID: &str = "x-request-id";
 pub const MAX_JSON_BYTES: usize = 1024 * 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Account {
+pub struct AccountResponse {
     pub user_id: u64,
     pub username: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Login {
+pub struct LoginResponse {
     pub token: String,
     pub user_id: u64,
     pub expires_at: String,
@@ -34,7 +34,7 @@ pub struct Login {
 
 /// How a JSON body or a query names a file: by `file_id`, or by `path` with an optional `owner`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FileName {
+pub struct FileSelector {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ pub struct FileName {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub enum EntryKindName {
     File,
     Directory,
 }
@@ -95,10 +95,10 @@ pub enum LockDepth {
 
 /// A file or a directory. `version`, `size`, `sha256` and `content_type` are null for a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stat {
+pub struct EntryInfo {
     pub file_id: u64,
     pub path: String,
-    pub kind: Kind,
+    pub kind: EntryKindName,
     pub owner: String,
     pub owner_id: u64,
     pub permission: PermissionName,
@@ -118,20 +118,20 @@ pub struct Stat {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Listing {
-    pub files: Vec<Stat>,
+pub struct EntryList {
+    pub files: Vec<EntryInfo>,
     pub next_cursor: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Mkdir {
+pub struct MkdirRequest {
     pub path: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Move {
+pub struct MoveRequest {
     /// A path in the tree of `owner`.
     pub from: String,
     pub to: String,
@@ -145,9 +145,9 @@ pub struct Move {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Delete {
+pub struct DeleteRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     #[serde(default)]
     pub recursive: bool,
     /// Bypasses the trash, so the entry cannot be restored.
@@ -161,9 +161,9 @@ pub struct Delete {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Lock {
+pub struct LockRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     /// 1,000 to 3,600,000; 60,000 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
@@ -173,7 +173,7 @@ pub struct Lock {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Renew {
+pub struct RenewLockRequest {
     /// May be sent in the `Lock-Token` header instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_token: Option<String>,
@@ -182,7 +182,7 @@ pub struct Renew {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Unlock {
+pub struct UnlockRequest {
     /// May be sent in the `Lock-Token` header instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_token: Option<String>,
@@ -190,20 +190,20 @@ pub struct Unlock {
 
 /// Ends somebody else's lock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct BreakLock {
+pub struct BreakLockRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Locked {
+pub struct LockResponse {
     pub lock_token: String,
     pub fence: u64,
     pub expires_at: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct HeldLock {
+pub struct HeldLockInfo {
     pub file_id: u64,
     pub path: String,
     pub fence: u64,
@@ -211,13 +211,13 @@ pub struct HeldLock {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct HeldLocks {
-    pub locks: Vec<HeldLock>,
+pub struct HeldLockList {
+    pub locks: Vec<HeldLockInfo>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum AccessMode {
+pub enum AccessModeName {
     Read,
     Write,
 }
@@ -228,13 +228,13 @@ pub enum AccessMode {
 pub struct AccessRequest {
     pub user_id: u64,
     pub file_id: u64,
-    pub mode: AccessMode,
+    pub mode: AccessModeName,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_token: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct AccessAnswer {
+pub struct AccessResponse {
     pub allowed: bool,
     pub reason: String,
     pub version: Option<u64>,
@@ -253,7 +253,7 @@ pub enum NodeRole {
 /// The free space on a node's disk, relative to its reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum NodeRoom {
+pub enum NodeSpaceLevel {
     #[default]
     Ample,
     /// Less than twice the reserve.
@@ -284,7 +284,7 @@ pub struct NodeInfo {
     #[serde(default)]
     pub disk_free: Option<u64>,
     #[serde(default)]
-    pub room: NodeRoom,
+    pub room: NodeSpaceLevel,
     /// The median time of the node's log syncs in the last few seconds; null if there were none.
     #[serde(default)]
     pub sync_ms: Option<u64>,
@@ -299,7 +299,7 @@ pub struct NodeInfo {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Cluster {
+pub struct ClusterResponse {
     pub cluster_id: String,
     pub name: String,
     /// The responding node.
@@ -316,12 +316,12 @@ pub struct Cluster {
     pub nodes: Vec<NodeInfo>,
     /// Present during a rotation of the cluster secret, including one that was started manually.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub secret_change: Option<SecretChange>,
+    pub secret_change: Option<SecretRotationInfo>,
 }
 
 /// The progress of a rotation of the cluster secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SecretChange {
+pub struct SecretRotationInfo {
     /// The directory nodes are performing the rotation automatically.
     pub under_way: bool,
     /// The ids of the keys that the responding node trusts, the active one first.
@@ -331,7 +331,7 @@ pub struct SecretChange {
 }
 
 /// Formats a time for responses: RFC 3339 in UTC, to the millisecond.
-pub fn time(at: WallTime) -> String {
+pub fn format_time(at: WallTime) -> String {
     let millis = i64::try_from(at.0).unwrap_or(i64::MAX);
     let stamp = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
     format!("{stamp:.3}")
@@ -349,7 +349,7 @@ const fn first_schema() -> u64 {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ServerState {
+pub enum ServerStateName {
     Up,
     Suspect,
     Down,
@@ -360,7 +360,7 @@ pub enum ServerState {
 pub struct ServerInfo {
     pub server_id: u64,
     pub url: String,
-    pub state: ServerState,
+    pub state: ServerStateName,
     pub epoch: u64,
     pub successor: Option<u64>,
     pub primaries: u64,
@@ -389,7 +389,7 @@ pub struct ServerInfo {
     pub held_up: Option<String>,
     /// The progress of a scrub that an admin has requested.
     #[serde(default)]
-    pub checking: Option<Checking>,
+    pub checking: Option<ScrubProgressInfo>,
     /// The server takes no new files, because it has too little free space or its disk refuses writes.
     #[serde(default)]
     pub full: bool,
@@ -400,14 +400,14 @@ pub struct ServerInfo {
 
 /// The progress of a scrub: `copies` out of `of` have been verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Checking {
+pub struct ScrubProgressInfo {
     pub copies: u64,
     pub of: u64,
     pub damaged: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Ring {
+pub struct RingInfo {
     pub copies: u32,
     pub order: Vec<u64>,
     pub servers: Vec<ServerInfo>,
@@ -415,7 +415,7 @@ pub struct Ring {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Replication {
+pub struct ReplicationResponse {
     /// Queued repairs, copies on servers that are down, and `to_verify`; without any, the sum of `by_copies`.
     pub pending: u64,
     pub in_flight: u64,
@@ -435,7 +435,7 @@ pub struct Replication {
     /// Copies that await deletion or were deleted recently, counted up to 10,000.
     pub garbage: u64,
     /// Copies of deleted files that are still on the disks, by server.
-    pub to_delete: Vec<ToDelete>,
+    pub to_delete: Vec<PendingDeletionInfo>,
     /// When the last hold of a running backup expires; null if no backup is running.
     pub backup_until: Option<String>,
     /// A sample of the files with the fewest valid copies.
@@ -447,7 +447,7 @@ pub struct Replication {
 
 /// Copies of deleted files whose bytes are still on a file server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ToDelete {
+pub struct PendingDeletionInfo {
     pub server_id: u64,
     pub copies: u64,
     /// Their estimated size; null if the server has not reported its usage.

@@ -1,19 +1,19 @@
 //! The wire format of batched blob calls. Small copies are sent to a file server together, by `POST /blobs`:
 //!
 //! ```text
-//! blob_id 16 | copy_id 16 | length 4 | the bytes     and so on to the end
+//! blob_id 16 | copy_id 16 | length 4 | the bytes     repeated
 //! ```
 //!
 //! Small ranges (*parts*) of blobs are read by `POST /blobs/read`:
 //!
 //! ```text
-//! blob_id 16 | start 8 | end 8                       and so on to the end
+//! blob_id 16 | start 8 | end 8                       repeated
 //! ```
 //!
 //! Copies are deleted, whatever their size, by `POST /blobs/delete`:
 //!
 //! ```text
-//! blob_id 16 | copy_id 16                            and so on to the end
+//! blob_id 16 | copy_id 16                            repeated
 //! ```
 //!
 //! Each item succeeds or fails independently.
@@ -30,7 +30,8 @@ pub const REQUEST_IDS: &str = "ringmaster-request-ids";
 
 /// The header of a call that no user waits for, and its value (RFC 9218). A slow disk then has more time for the parts.
 pub const BACKGROUND: (&str, &str) = ("priority", "u=7");
-/// The header of a background call that repairs a last copy, and its value. The file server reserves time for such calls.
+/// The header of a background call that repairs a last copy, and its value. The file server reserves time for such
+/// calls.
 pub const LAST_COPY: (&str, &str) = ("ringmaster-last-copy", "1");
 
 /// The largest copy in a batch, in bytes. Larger copies are streamed in separate calls.
@@ -38,13 +39,13 @@ pub const MAX_COPY_BYTES: u64 = 128 * 1024;
 /// The most copies of one call.
 pub const MAX_COPIES: usize = 256;
 /// A batch takes no further item once its data has reached this size.
-pub const ENOUGH_BYTES: u64 = 1024 * 1024;
+pub const TARGET_BYTES: u64 = 1024 * 1024;
 /// The largest request or response body.
-pub const MAX_BYTES: usize = (ENOUGH_BYTES + MAX_COPY_BYTES) as usize + MAX_COPIES * 1024;
+pub const MAX_BYTES: usize = (TARGET_BYTES + MAX_COPY_BYTES) as usize + MAX_COPIES * 1024;
 
-const HEAD: usize = 36;
-const PART: usize = 32;
-const DELETION: usize = 32;
+const COPY_HEADER_BYTES: usize = 36;
+const RANGE_BYTES: usize = 32;
+const DELETION_BYTES: usize = 32;
 
 /// The largest copy that a sender puts into a batch: [`MAX_COPY_BYTES`], or less in the simulator.
 #[doc(hidden)]
@@ -63,16 +64,16 @@ pub struct BatchedCopy {
 
 /// The results of a write batch, in request order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BatchAnswer {
+pub struct BatchWriteResponse {
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     pub epoch: Epoch,
-    pub copies: Vec<Result<Stored, BatchFailure>>,
+    pub copies: Vec<Result<BatchCopyReceipt, BatchFailure>>,
 }
 
 /// A copy that is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stored {
+pub struct BatchCopyReceipt {
     pub copy_id: CopyId,
     pub size: u64,
     pub sha256: Sha256,
@@ -91,7 +92,7 @@ pub struct BatchFailure {
 
 /// A requested byte range of a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct BatchReadRange {
     pub blob_id: BlobId,
     pub start: u64,
     /// Exclusive.
@@ -100,7 +101,7 @@ pub struct Part {
 
 /// The results of a read batch, in request order. The data of the successful reads follows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BatchRead {
+pub struct BatchReadResponse {
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     /// The length of each part. `None` if the disk was too slow: the client requests that part separately, so that the
@@ -113,7 +114,7 @@ pub struct BatchRead {
 
 /// The results of a delete batch, in request order. A missing copy is not a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BatchDeleted {
+pub struct BatchDeleteResponse {
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     pub copies: Vec<Result<(), BatchFailure>>,
@@ -121,7 +122,7 @@ pub struct BatchDeleted {
 
 /// Encodes a write batch.
 pub fn write(copies: &[BatchedCopy]) -> Bytes {
-    let length = copies.iter().map(|copy| HEAD + copy.bytes.len()).sum();
+    let length = copies.iter().map(|copy| COPY_HEADER_BYTES + copy.bytes.len()).sum();
     let mut body = Vec::with_capacity(length);
     for copy in copies {
         body.put_u128(copy.blob_id.0);
@@ -136,7 +137,7 @@ pub fn write(copies: &[BatchedCopy]) -> Bytes {
 pub fn read(mut body: Bytes) -> Option<Vec<BatchedCopy>> {
     let (mut copies, mut blobs) = (Vec::new(), BTreeSet::new());
     while !body.is_empty() {
-        if body.len() < HEAD || copies.len() == MAX_COPIES {
+        if body.len() < COPY_HEADER_BYTES || copies.len() == MAX_COPIES {
             return None;
         }
         let (blob_id, copy_id) = (BlobId(body.get_u128()), CopyId(body.get_u128()));
@@ -150,8 +151,8 @@ pub fn read(mut body: Bytes) -> Option<Vec<BatchedCopy>> {
 }
 
 /// Encodes a read batch.
-pub fn write_parts(parts: &[Part]) -> Bytes {
-    let mut body = Vec::with_capacity(parts.len() * PART);
+pub fn write_parts(parts: &[BatchReadRange]) -> Bytes {
+    let mut body = Vec::with_capacity(parts.len() * RANGE_BYTES);
     for part in parts {
         body.put_u128(part.blob_id.0);
         body.put_u64(part.start);
@@ -161,13 +162,13 @@ pub fn write_parts(parts: &[Part]) -> Bytes {
 }
 
 /// Decodes a read batch. `None` if it is truncated, has too many, empty or too large parts, or is too large in total.
-pub fn read_parts(mut body: &[u8]) -> Option<Vec<Part>> {
+pub fn read_parts(mut body: &[u8]) -> Option<Vec<BatchReadRange>> {
     let (mut parts, mut sum) = (Vec::new(), 0);
     while !body.is_empty() {
-        if body.len() < PART || parts.len() == MAX_COPIES || sum >= ENOUGH_BYTES {
+        if body.len() < RANGE_BYTES || parts.len() == MAX_COPIES || sum >= TARGET_BYTES {
             return None;
         }
-        let part = Part { blob_id: BlobId(body.get_u128()), start: body.get_u64(), end: body.get_u64() };
+        let part = BatchReadRange { blob_id: BlobId(body.get_u128()), start: body.get_u64(), end: body.get_u64() };
         let length = part.end.checked_sub(part.start).filter(|length| (1..=MAX_COPY_BYTES).contains(length))?;
         sum += length;
         parts.push(part);
@@ -177,7 +178,7 @@ pub fn read_parts(mut body: &[u8]) -> Option<Vec<Part>> {
 
 /// Encodes a delete batch.
 pub fn write_deletions(copies: &[(BlobId, CopyId)]) -> Bytes {
-    let mut body = Vec::with_capacity(copies.len() * DELETION);
+    let mut body = Vec::with_capacity(copies.len() * DELETION_BYTES);
     for (blob_id, copy_id) in copies {
         body.put_u128(blob_id.0);
         body.put_u128(copy_id.0);
@@ -187,10 +188,10 @@ pub fn write_deletions(copies: &[(BlobId, CopyId)]) -> Bytes {
 
 /// Decodes a delete batch. `None` if it is truncated or has too many copies.
 pub fn read_deletions(mut body: &[u8]) -> Option<Vec<(BlobId, CopyId)>> {
-    if !body.len().is_multiple_of(DELETION) || body.len() > MAX_COPIES * DELETION {
+    if !body.len().is_multiple_of(DELETION_BYTES) || body.len() > MAX_COPIES * DELETION_BYTES {
         return None;
     }
-    let mut copies = Vec::with_capacity(body.len() / DELETION);
+    let mut copies = Vec::with_capacity(body.len() / DELETION_BYTES);
     while !body.is_empty() {
         copies.push((BlobId(body.get_u128()), CopyId(body.get_u128())));
     }
@@ -201,7 +202,7 @@ pub fn read_deletions(mut body: &[u8]) -> Option<Vec<(BlobId, CopyId)>> {
 ///
 /// # Errors
 /// When the head cannot be written.
-pub fn write_answer(head: &BatchRead, found: &[Bytes]) -> serde_json::Result<Bytes> {
+pub fn write_response(head: &BatchReadResponse, found: &[Bytes]) -> serde_json::Result<Bytes> {
     let head = serde_json::to_vec(head)?;
     let length = found.iter().map(Bytes::len).sum::<usize>();
     let mut body = Vec::with_capacity(4 + head.len() + length);
@@ -212,7 +213,7 @@ pub fn write_answer(head: &BatchRead, found: &[Bytes]) -> serde_json::Result<Byt
 }
 
 /// Splits the response to a read batch into its head and its data. `None` if it is malformed.
-pub fn read_answer(mut body: Bytes) -> Option<(BatchRead, Bytes)> {
+pub fn read_response(mut body: Bytes) -> Option<(BatchReadResponse, Bytes)> {
     let length = body.try_get_u32().ok()? as usize;
     let head = (length <= body.len()).then(|| body.split_to(length))?;
     Some((serde_json::from_slice(&head).ok()?, body))
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_come_as_they_went_and_none_twice() {
+    fn copies_round_trip_and_duplicates_are_rejected() {
         let copies = [copy(1, b"one"), copy(2, b""), copy(3, b"three")];
         assert_eq!(read(write(&copies)).as_deref(), Some(&copies[..]));
         assert_eq!(read(Bytes::new()), Some(Vec::new()));
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_that_are_bent() {
+    fn fuzz_rejects_malformed_batches() {
         let valid = [write(&[copy(1, b"one"), copy(2, b""), copy(3, b"three")])];
         ringmaster_testkit::fuzz::try_bytes(&valid, |bytes| {
             if let Some(copies) = read(Bytes::copy_from_slice(bytes)) {
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_that_are_bent() {
+    fn fuzz_rejects_malformed_deletions() {
         let copies = [(BlobId(1), CopyId(2)), (BlobId(3), CopyId(0))];
         assert_eq!(read_deletions(&write_deletions(&copies)).as_deref(), Some(&copies[..]));
         assert_eq!(read_deletions(&write_deletions(&[(BlobId(1), CopyId(2)); MAX_COPIES + 1])), None);
@@ -259,8 +260,8 @@ mod tests {
     }
 
     #[test]
-    fn parts_and_answers_that_are_bent() {
-        let part = |blob_id, start, end| Part { blob_id: BlobId(blob_id), start, end };
+    fn fuzz_rejects_malformed_ranges_and_responses() {
+        let part = |blob_id, start, end| BatchReadRange { blob_id: BlobId(blob_id), start, end };
         let parts = [part(1, 0, 5), part(2, 7, 8), part(1, 5, 6)];
         assert_eq!(read_parts(&write_parts(&parts)).as_deref(), Some(&parts[..]));
         assert_eq!(read_parts(&write_parts(&[part(1, 5, 5)])), None);
@@ -271,14 +272,14 @@ mod tests {
             }
         });
         let failure = BatchFailure { code: "not_found".to_owned(), detail: "gone".to_owned(), refusal: None };
-        let head = BatchRead {
+        let head = BatchReadResponse {
             cluster_id: ClusterId(1),
             server_id: ServerId(2),
             parts: vec![Ok(Some(3)), Ok(None), Err(failure)],
             digests: vec![Sha256([7; 32])],
         };
-        let answer = write_answer(&head, &[Bytes::from_static(b"abc")]).expect("it can be written");
-        assert_eq!(read_answer(answer.clone()), Some((head, Bytes::from_static(b"abc"))));
-        ringmaster_testkit::fuzz::try_bytes(&[answer], |bytes| _ = read_answer(Bytes::copy_from_slice(bytes)));
+        let answer = write_response(&head, &[Bytes::from_static(b"abc")]).expect("it can be written");
+        assert_eq!(read_response(answer.clone()), Some((head, Bytes::from_static(b"abc"))));
+        ringmaster_testkit::fuzz::try_bytes(&[answer], |bytes| _ = read_response(Bytes::copy_from_slice(bytes)));
     }
 }

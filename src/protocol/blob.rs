@@ -1,22 +1,23 @@
 //! The requests and responses of a file server's blob API.
 //!
-//! | call | capability | answer |
+//! | call | capability | response |
 //! |---|---|---|
-//! | `PUT /blobs/{blob_id}?copy_id=C`, the bytes | `Put` | 201 [`Receipt`]; 200 with the same receipt where that copy is there already |
-//! | `POST /blobs`, small copies as in [`batch`](super::batch) | `PutBatch` | 200, and what became of each |
+//! | `PUT /blobs/{blob_id}?copy_id=C`, the bytes | `Put` | 201 [`BlobReceipt`]; 200 if that copy already exists |
+//! | `POST /blobs`, small copies as in [`batch`](super::batch) | `PutBatch` | 200, one result per copy |
 //! | `POST /blobs/read`, small parts as in [`batch`](super::batch) | `GetBatch` | 200, the bytes of each |
-//! | `POST /blobs/delete`, copies as in [`batch`](super::batch) | `DeleteBatch` | 200, and what became of each |
+//! | `POST /blobs/delete`, copies as in [`batch`](super::batch) | `DeleteBatch` | 200, one result per copy |
 //! | `GET /blobs/{blob_id}`, optional `Range: bytes=a-b` | `Get` | 200 or 206, the bytes, and the [`headers`] |
-//! | `HEAD /blobs/{blob_id}` | `Head` | 200, `Content-Length` and the [`headers`], which make a receipt |
-//! | `DELETE /blobs/{blob_id}?copy_id=C` | `Delete` | 204, also where that copy is not there |
-//! | `POST /blobs/{blob_id}/copy`, [`CopyRequest`] | `Copy` | 201 or 200 [`Receipt`] |
-//! | `POST /blobs/{blob_id}/verify?copy_id=C`, optional `bytes_per_second` | `Verify` | 200 [`Receipt`], once every chunk was read and found good |
-//! | `POST /scrub` | `Scrub` | 202: everything is being read and checked |
+//! | `HEAD /blobs/{blob_id}` | `Head` | 200, `Content-Length` and the [`headers`], which form a receipt |
+//! | `DELETE /blobs/{blob_id}?copy_id=C` | `Delete` | 204, even if that copy does not exist |
+//! | `POST /blobs/{blob_id}/copy`, [`CopyBlobRequest`] | `Copy` | 201 or 200 [`BlobReceipt`] |
+//! | `POST /blobs/{blob_id}/verify?copy_id=C`, optional `bytes_per_second` | `Verify` | 200 [`BlobReceipt`] if intact |
+//! | `POST /scrub` | `Scrub` | 202: a full scrub is running |
 //! | `GET /blobs?after=B&limit=N` | `Inventory` | 200 [`InventoryPage`] |
 //!
-//! A `PUT` may be chunked and end with [`Digests`] in HTTP trailers, which it announces in the `Trailer` header. The server then
-//! compares the CRC and records the SHA-256 without computing it. An earlier release ignores the trailers and computes the
-//! SHA-256 itself. Either way the sender compares the receipt, so it need not know the server's release.
+//! A `PUT` may be chunked and end with [`BlobDigests`] in HTTP trailers, which it announces in the `Trailer` header.
+//! The server then compares the CRC and records the SHA-256 without computing it. An earlier release ignores the
+//! trailers and computes the SHA-256 itself. Either way the sender compares the receipt, so it need not know the
+//! server's release.
 
 use serde::{Deserialize, Serialize};
 
@@ -44,13 +45,13 @@ pub const MAX_INVENTORY_ITEMS: usize = 1000;
 
 /// The digests that the sender of a blob has computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Digests {
+pub struct BlobDigests {
     pub sha256: Sha256,
     /// Computed by [`BlobCrc`](ringmaster_platform::crc::BlobCrc).
     pub crc: u32,
 }
 
-impl Digests {
+impl BlobDigests {
     /// The names and values of the trailers.
     pub fn trailers(self) -> [(&'static str, String); 2] {
         [(headers::SHA256, self.sha256.to_string()), (headers::CRC, format!("{:08x}", self.crc))]
@@ -65,7 +66,7 @@ impl Digests {
 
 /// A file server's confirmation that a copy is durable on its disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Receipt {
+pub struct BlobReceipt {
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     pub epoch: Epoch,
@@ -78,7 +79,7 @@ pub struct Receipt {
 /// addresses from the directory alone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CopyRequest {
+pub struct CopyBlobRequest {
     pub source_server_id: ServerId,
     /// A `Get` capability for the blob on the source.
     pub source_capability: String,

@@ -4,7 +4,8 @@
 //! `Authorization: Bearer`. The form is fixed-width binary under base64url, so that one capability has one spelling:
 //!
 //! ```text
-//! version 1 | method 1 | cluster_id 16 | server_id 8 | present 1 | epoch 8 | blob_id 16 | max_bytes 8 [| ends 8 | signature 64]
+//! version 1 | method 1 | cluster_id 16 | server_id 8 | present 1 | epoch 8 | blob_id 16 | max_bytes 8
+//!   [| expiry 8 | signature 64]
 //! ```
 //!
 //! A directory node that makes the call itself is authenticated by its certificate, and omits the last two fields, so
@@ -23,15 +24,15 @@ use ringmaster_types::{BlobId, ClusterId, Epoch, PublicKey, ServerId};
 
 /// The prefix of the signed message, so that a signature for another purpose is never valid for a capability.
 const LABEL: &[u8] = b"ringmaster capability\0";
-const FORM: u8 = 3;
+const FORMAT_VERSION: u8 = 3;
 const BODY_BYTES: usize = 59;
-const END_BYTES: usize = 8;
+const EXPIRY_BYTES: usize = 8;
 const HAS_EPOCH: u8 = 1;
 const HAS_BLOB: u8 = 2;
 
 /// The call that a capability allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Method {
+pub enum CapabilityMethod {
     Put,
     Get,
     Head,
@@ -50,7 +51,7 @@ pub enum Method {
     DeleteBatch,
 }
 
-impl Method {
+impl CapabilityMethod {
     pub const ALL: [Self; 11] = [
         Self::Put,
         Self::Get,
@@ -95,7 +96,7 @@ impl Method {
 /// Permission for one call to one file server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capability {
-    pub method: Method,
+    pub method: CapabilityMethod,
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     /// Required if the method writes.
@@ -108,8 +109,8 @@ pub struct Capability {
 
 /// The call that a capability must match.
 #[derive(Clone, Copy, Debug)]
-pub struct Demand {
-    pub method: Method,
+pub struct RequiredCapability {
+    pub method: CapabilityMethod,
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     /// The server's current epoch; `None` while it is not registered.
@@ -119,7 +120,7 @@ pub struct Demand {
 
 /// The member that presents a capability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bearer {
+pub enum CapabilityBearer {
     /// An authenticated directory node.
     Directory,
     /// Any other member. The capability must be signed by the directory's key `signer`, and unexpired at `now_ms`.
@@ -157,51 +158,51 @@ impl CapabilityError {
 impl Capability {
     /// Encodes the capability unsigned, for a call that a directory node makes itself.
     pub fn mint(&self) -> String {
-        URL_SAFE_NO_PAD.encode(self.form())
+        URL_SAFE_NO_PAD.encode(self.encoded())
     }
 
     /// Encodes and signs the capability for another member. It expires at `expires_ms` in the cluster's agreed time.
-    pub fn sign(&self, key: &SigningKey, ends_ms: u64) -> String {
-        let mut form = self.form();
-        form.extend(ends_ms.to_be_bytes());
-        let signature = key.sign(&[LABEL, &form].concat());
-        form.extend(signature);
-        URL_SAFE_NO_PAD.encode(form)
+    pub fn sign(&self, key: &SigningKey, expires_ms: u64) -> String {
+        let mut encoded = self.encoded();
+        encoded.extend(expires_ms.to_be_bytes());
+        let signature = key.sign(&[LABEL, &encoded].concat());
+        encoded.extend(signature);
+        URL_SAFE_NO_PAD.encode(encoded)
     }
 
-    fn form(&self) -> Vec<u8> {
-        let mut form = Vec::with_capacity(BODY_BYTES + END_BYTES + SIGNATURE_BYTES);
-        form.extend([FORM, self.method.number()]);
-        form.extend(self.cluster_id.0.to_be_bytes());
-        form.extend(self.server_id.0.to_be_bytes());
+    fn encoded(&self) -> Vec<u8> {
+        let mut encoded = Vec::with_capacity(BODY_BYTES + EXPIRY_BYTES + SIGNATURE_BYTES);
+        encoded.extend([FORMAT_VERSION, self.method.number()]);
+        encoded.extend(self.cluster_id.0.to_be_bytes());
+        encoded.extend(self.server_id.0.to_be_bytes());
         let present =
             if self.epoch.is_some() { HAS_EPOCH } else { 0 } | if self.blob_id.is_some() { HAS_BLOB } else { 0 };
-        form.push(present);
-        form.extend(self.epoch.map_or(0, |epoch| epoch.0).to_be_bytes());
-        form.extend(self.blob_id.map_or(0, |blob| blob.0).to_be_bytes());
-        form.extend(self.max_bytes.to_be_bytes());
-        form
+        encoded.push(present);
+        encoded.extend(self.epoch.map_or(0, |epoch| epoch.0).to_be_bytes());
+        encoded.extend(self.blob_id.map_or(0, |blob| blob.0).to_be_bytes());
+        encoded.extend(self.max_bytes.to_be_bytes());
+        encoded
     }
 
     /// Decodes a capability and verifies its signature and expiry. [`Self::check`] then matches it against the call.
     ///
     /// # Errors
     /// `Malformed`, `Forged` or `Ended`.
-    pub fn verify(bearer: Bearer, text: &str) -> Result<Self, CapabilityError> {
-        let form = URL_SAFE_NO_PAD.decode(text).map_err(|_| CapabilityError::Malformed)?;
-        let (body, rest) = form.split_at_checked(BODY_BYTES).ok_or(CapabilityError::Malformed)?;
+    pub fn verify(bearer: CapabilityBearer, text: &str) -> Result<Self, CapabilityError> {
+        let encoded = URL_SAFE_NO_PAD.decode(text).map_err(|_| CapabilityError::Malformed)?;
+        let (body, rest) = encoded.split_at_checked(BODY_BYTES).ok_or(CapabilityError::Malformed)?;
         match bearer {
-            Bearer::Directory if rest.is_empty() => {}
-            Bearer::Directory => return Err(CapabilityError::Malformed),
-            Bearer::Other { signer, now_ms } => {
-                let (ends, signature) = rest.split_first_chunk::<END_BYTES>().ok_or(CapabilityError::Malformed)?;
+            CapabilityBearer::Directory if rest.is_empty() => {}
+            CapabilityBearer::Directory => return Err(CapabilityError::Malformed),
+            CapabilityBearer::Other { signer, now_ms } => {
+                let (expiry, signature) = rest.split_first_chunk::<EXPIRY_BYTES>().ok_or(CapabilityError::Malformed)?;
                 if signature.len() != SIGNATURE_BYTES {
                     return Err(CapabilityError::Malformed);
                 }
-                if !verify(signer, &[LABEL, body, ends].concat(), signature) {
+                if !verify(signer, &[LABEL, body, expiry].concat(), signature) {
                     return Err(CapabilityError::Forged);
                 }
-                if now_ms >= u64::from_be_bytes(*ends) {
+                if now_ms >= u64::from_be_bytes(*expiry) {
                     return Err(CapabilityError::Ended);
                 }
             }
@@ -213,31 +214,31 @@ impl Capability {
     ///
     /// # Errors
     /// One of the `Wrong…` errors.
-    pub fn check(&self, demand: &Demand) -> Result<(), CapabilityError> {
-        if self.method != demand.method {
+    pub fn check(&self, required: &RequiredCapability) -> Result<(), CapabilityError> {
+        if self.method != required.method {
             return Err(CapabilityError::WrongMethod);
         }
-        if self.cluster_id != demand.cluster_id {
+        if self.cluster_id != required.cluster_id {
             return Err(CapabilityError::WrongCluster);
         }
-        if self.server_id != demand.server_id {
+        if self.server_id != required.server_id {
             return Err(CapabilityError::WrongServer);
         }
         let epoch_fits = match self.epoch {
-            Some(epoch) => demand.epoch == Some(epoch),
+            Some(epoch) => required.epoch == Some(epoch),
             None => !self.method.writes(),
         };
         if !epoch_fits {
             return Err(CapabilityError::WrongEpoch);
         }
-        if self.blob_id != demand.blob_id {
+        if self.blob_id != required.blob_id {
             return Err(CapabilityError::WrongBlob);
         }
         Ok(())
     }
 
     fn read(body: &[u8]) -> Option<Self> {
-        let (&form, rest) = body.split_first()?;
+        let (&version, rest) = body.split_first()?;
         let (&method, rest) = rest.split_first()?;
         let (cluster_id, rest) = rest.split_first_chunk()?;
         let (server_id, rest) = rest.split_first_chunk()?;
@@ -245,11 +246,11 @@ impl Capability {
         let (epoch, rest) = rest.split_first_chunk()?;
         let (blob_id, rest) = rest.split_first_chunk()?;
         let max_bytes = rest.try_into().ok()?;
-        if form != FORM || present & !(HAS_EPOCH | HAS_BLOB) != 0 {
+        if version != FORMAT_VERSION || present & !(HAS_EPOCH | HAS_BLOB) != 0 {
             return None;
         }
         let read = Self {
-            method: Method::ALL.into_iter().find(|known| known.number() == method)?,
+            method: CapabilityMethod::ALL.into_iter().find(|known| known.number() == method)?,
             cluster_id: ClusterId(u128::from_be_bytes(*cluster_id)),
             server_id: ServerId(u64::from_be_bytes(*server_id)),
             epoch: (present & HAS_EPOCH != 0).then(|| Epoch(u64::from_be_bytes(*epoch))),
@@ -257,7 +258,7 @@ impl Capability {
             max_bytes: u64::from_be_bytes(max_bytes),
         };
         // The encoding must be canonical: absent fields are zeros.
-        (read.form() == body).then_some(read)
+        (read.encoded() == body).then_some(read)
     }
 }
 

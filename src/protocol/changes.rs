@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::api::Kind;
+use super::api::EntryKindName;
 
-/// The problem code of status 410. It is not a variant of `problem::Code`, which released programs may match exhaustively.
+/// The problem code of status 410. It is not a variant of `problem::Code`, which released programs may match
+/// exhaustively.
 pub const CURSOR_EXPIRED: &str = "cursor_expired";
 /// The longest `wait`.
 pub const MAX_WAIT: Duration = Duration::from_secs(60);
@@ -24,11 +25,11 @@ pub enum ChangeType {
 
 /// One change. A change of a directory stands for everything below it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub struct ChangeInfo {
     #[serde(rename = "type")]
     pub change: ChangeType,
     pub file_id: u64,
-    pub kind: Kind,
+    pub kind: EntryKindName,
     pub path: String,
     /// Null for the watched entry itself.
     pub parent_id: Option<u64>,
@@ -42,8 +43,8 @@ pub struct Change {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Changes {
-    pub changes: Vec<Change>,
+pub struct ChangesResponse {
+    pub changes: Vec<ChangeInfo>,
     pub cursor: String,
     /// Further changes may be ready, even if this page is empty.
     pub more: bool,

@@ -12,8 +12,8 @@ pub const MAX_READ_BYTES: u64 = 64 << 20;
 pub const VERSION_HEADER: &str = "ringmaster-file-version";
 /// The response header of `/fs/read` with the size of that whole version.
 pub const SIZE_HEADER: &str = "ringmaster-file-size";
-/// The request header of `/patch` with one or two versions that the patch builds on. It is not a query parameter, because
-/// earlier releases refuse those that they do not know.
+/// The request header of `/patch` with one or two versions that the patch builds on. It is not a query parameter,
+/// because earlier releases refuse those that they do not know.
 pub const BASE_HEADER: &str = "ringmaster-base-version";
 /// A lease ends after this many seconds without renewal.
 pub const LEASE_SECS: u64 = 30;
@@ -22,7 +22,7 @@ pub const DRAFT_SECS: u64 = 600;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum InodeKind {
+pub enum InodeKindName {
     #[default]
     File,
     Directory,
@@ -36,8 +36,8 @@ pub enum InodeKind {
 
 /// POSIX attributes. They never grant access on the server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Posix {
-    pub kind: InodeKind,
+pub struct PosixInfo {
+    pub kind: InodeKindName,
     /// The twelve permission bits. This and the ids are null if no client has set them.
     pub mode: Option<u32>,
     pub uid: Option<u32>,
@@ -51,7 +51,7 @@ pub struct Posix {
 /// The attributes to set. `ctime_ns` defaults to the time of the commit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct PosixChange {
+pub struct PosixUpdate {
     pub mode: Option<u32>,
     pub uid: Option<u32>,
     pub gid: Option<u32>,
@@ -61,10 +61,10 @@ pub struct PosixChange {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Inode {
+pub struct InodeInfo {
     pub file_id: u64,
     pub name: String,
-    pub posix: Posix,
+    pub posix: PosixInfo,
     pub size: u64,
     /// 0 for a directory. One version of one file always has the same bytes.
     pub version: u64,
@@ -78,34 +78,34 @@ pub struct Inode {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InodePage {
-    pub inodes: Vec<Inode>,
+pub struct InodeList {
+    pub inodes: Vec<InodeInfo>,
     /// The `after` of the next page.
     pub next: Option<String>,
 }
 
 /// The entry that a change acted on, and the directories whose times it changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Changed {
-    pub inode: Inode,
-    pub parents: Vec<Inode>,
+pub struct InodeChangeResponse {
+    pub inode: InodeInfo,
+    pub parents: Vec<InodeInfo>,
 }
 
 /// A name in the directory with the id `parent`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Child {
+pub struct ChildSelector {
     pub parent: u64,
     pub name: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Create {
-    pub at: Child,
-    pub kind: InodeKind,
+pub struct CreateInodeRequest {
+    pub at: ChildSelector,
+    pub kind: InodeKindName,
     #[serde(default)]
-    pub set: PosixChange,
+    pub set: PosixUpdate,
     #[serde(default)]
     pub rdev: u32,
     /// The target of a symbolic link.
@@ -117,8 +117,8 @@ pub struct Create {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Unlink {
-    pub at: Child,
+pub struct UnlinkRequest {
+    pub at: ChildSelector,
     #[serde(default)]
     pub directory: bool,
     /// The parent's new modification time.
@@ -127,9 +127,9 @@ pub struct Unlink {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Rename {
-    pub from: Child,
-    pub to: Child,
+pub struct RenameRequest {
+    pub from: ChildSelector,
+    pub to: ChildSelector,
     #[serde(default)]
     pub no_replace: bool,
     /// The parents' new modification time.
@@ -139,16 +139,16 @@ pub struct Rename {
 /// The body of `/fs/attributes`. It names the entry by `file_id`, or by `path` and `owner`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SetInode {
+pub struct SetInodeRequest {
     pub file_id: Option<u64>,
     pub path: Option<String>,
     pub owner: Option<String>,
-    pub set: PosixChange,
+    pub set: PosixUpdate,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct OpenDraft {
+pub struct OpenDraftRequest {
     pub file_id: u64,
     /// The draft starts empty, not with the file's content.
     #[serde(default)]
@@ -157,34 +157,34 @@ pub struct OpenDraft {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CloseDraft {
+pub struct CloseDraftRequest {
     pub draft: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RenewLease {
+pub struct RenewLeaseRequest {
     /// Without one, a new lease is opened.
     pub lease: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct EndLease {
+pub struct EndLeaseRequest {
     pub lease: u64,
 }
 
 /// The response of `POST /fs/lock`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Locked {
+pub struct RangeLockResponse {
     /// The file at the moment when the lock was taken; null after an unlock.
-    pub inode: Option<Inode>,
+    pub inode: Option<InodeInfo>,
 }
 
 /// The response of `GET /fs/lock`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockTest {
-    pub conflict: Option<RangeLock>,
+pub struct LockTestResponse {
+    pub conflict: Option<RangeLockInfo>,
 }
 
 /// An entry of `/stat` or of a listing, with its attributes if a client has set any.
@@ -193,12 +193,12 @@ pub struct WithPosix<T> {
     #[serde(flatten)]
     pub entry: T,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub posix: Option<Posix>,
+    pub posix: Option<PosixInfo>,
 }
 
 /// A change of some bytes, sent as query parameters. The fields take effect in their order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Edit {
+pub struct EditParams {
     /// The new size, smaller or larger.
     pub truncate: Option<u64>,
     /// Ranges that become zeros.
@@ -213,11 +213,11 @@ pub struct Edit {
 
 /// The query parameters of `/patch`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Patch {
-    pub edit: Edit,
+pub struct PatchParams {
+    pub edit: EditParams,
     /// Commit this draft, with `edit` applied to it.
     pub draft: Option<u64>,
-    pub set: PosixChange,
+    pub set: PosixUpdate,
     /// A random name for an open file, or 0. A patch drops the previous version if the same writer made it.
     pub writer: u64,
     /// The file must still have this `InodeInfo::origin`.
@@ -228,7 +228,7 @@ pub struct Patch {
 
 /// A draft with its size, or a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Handle {
+pub struct HandleResponse {
     pub id: u64,
     pub size: u64,
 }
@@ -243,7 +243,7 @@ pub enum LockType {
 
 /// An advisory lock on the bytes `start..end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RangeLock {
+pub struct RangeLockInfo {
     pub file_id: u64,
     /// This and `holder` are 0 in the description of a conflicting lock.
     pub lease: u64,

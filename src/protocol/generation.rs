@@ -9,19 +9,19 @@ pub const GENERATION: &str = "ringmaster-generation";
 /// The cluster that the sender's generation belongs to. Absent until the sender has joined one.
 pub const GENERATION_OF: &str = "ringmaster-generation-of";
 
-/// In a file server's response to an operator's probe: the URLs of the directory nodes that it knows, separated by spaces.
-/// In a directory node's probe: its own peer URL.
+/// In a file server's response to an operator's probe: the URLs of the directory nodes that it knows, separated by
+/// spaces. In a directory node's probe: its own peer URL.
 pub const DIRECTORY_NODES: &str = "ringmaster-directory-nodes";
 
 /// A generation as a process names it to others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Stamp {
+pub struct GenerationStamp {
     pub cluster_id: Option<ClusterId>,
     pub generation: Generation,
 }
 
-impl Stamp {
+impl GenerationStamp {
     pub const fn new(cluster_id: Option<ClusterId>, generation: Generation) -> Self {
         Self { cluster_id, generation }
     }
@@ -55,13 +55,15 @@ impl Stamp {
 mod tests {
     use super::*;
 
-    fn read(headers: &[(&'static str, String)]) -> Result<Option<Stamp>, &'static str> {
-        Stamp::read(|name| headers.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_bytes()))
+    fn read(headers: &[(&'static str, String)]) -> Result<Option<GenerationStamp>, &'static str> {
+        GenerationStamp::read(|name| {
+            headers.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_bytes())
+        })
     }
 
     #[test]
     fn a_malformed_header_is_not_taken_for_an_absent_one() {
-        let stamp = Stamp::new(Some(ClusterId(5)), Generation::after(0, 9).expect("a counter is left"));
+        let stamp = GenerationStamp::new(Some(ClusterId(5)), Generation::after(0, 9).expect("a counter is left"));
         assert_eq!(read(&stamp.headers().collect::<Vec<_>>()), Ok(Some(stamp)));
         assert_eq!(read(&[]), Ok(None));
         assert!(read(&[(GENERATION, "1".to_owned())]).is_err());

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// `POST /admin/groups` and `POST /admin/groups/remove`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct GroupName {
+pub struct GroupNameRequest {
     /// Follows the rules for usernames, and must differ from every username.
     pub name: String,
 }
@@ -13,7 +13,7 @@ pub struct GroupName {
 /// `POST /groups/members`: adds a user to a group, or changes a member's manager flag. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SetGroupMember {
+pub struct SetGroupMemberRequest {
     pub group: String,
     pub username: String,
     /// The user may change the group's membership.
@@ -24,14 +24,14 @@ pub struct SetGroupMember {
 /// `POST /groups/members/remove`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RemoveGroupMember {
+pub struct RemoveGroupMemberRequest {
     pub group: String,
     pub username: String,
 }
 
 /// The query of `GET /groups/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MembersQuery {
+pub struct GroupMembersQuery {
     pub group: String,
 }
 
@@ -47,13 +47,13 @@ pub struct GroupInfo {
 
 /// `GET /groups`, which has no next page, and `GET /admin/groups`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Groups {
+pub struct GroupsResponse {
     pub groups: Vec<GroupInfo>,
     pub next_cursor: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GroupMember {
+pub struct GroupMemberInfo {
     pub username: String,
     pub manager: bool,
     /// The membership comes from an identity provider's claim, and ends with it.
@@ -62,6 +62,6 @@ pub struct GroupMember {
 
 /// Sorted by username.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GroupMembers {
-    pub members: Vec<GroupMember>,
+pub struct GroupMemberList {
+    pub members: Vec<GroupMemberInfo>,
 }

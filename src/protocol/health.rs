@@ -9,7 +9,7 @@ use ringmaster_types::{ClusterId, Epoch, ServerId};
 pub const MAX_HEALTH_BYTES: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Health {
+pub struct FileServerHealth {
     pub status: String,
     /// The server's advertised URL.
     pub url: String,

@@ -73,14 +73,14 @@ mod hexadecimal {
 
 /// The response of `POST /inventory/sum`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InventoryAgreement {
+pub struct InventorySumResponse {
     /// The sum matches the index, so the range need not be listed.
     pub agrees: bool,
 }
 
 /// The response of `POST /inventory`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InventoryAnswer {
+pub struct InventoryResponse {
     /// The number of unreferenced copies that were listed as garbage.
     #[serde(default)]
     pub orphans: u32,
@@ -104,17 +104,17 @@ mod tests {
     }
 
     #[test]
-    fn a_sum_comes_back_as_it_went() {
+    fn sum_round_trips() {
         let (server_id, epoch) = (ServerId(2), Epoch(4));
         for sum in [0, 7, u128::MAX] {
-            let told = InventorySum { server_id, epoch, after: None, through: Some(BlobId(1)), copies: 3, sum };
-            let text = serde_json::to_string(&told).expect("serializes");
-            assert_eq!(serde_json::from_str::<InventorySum>(&text).expect("parses"), told, "{text}");
+            let sent = InventorySum { server_id, epoch, after: None, through: Some(BlobId(1)), copies: 3, sum };
+            let text = serde_json::to_string(&sent).expect("serializes");
+            assert_eq!(serde_json::from_str::<InventorySum>(&text).expect("parses"), sent, "{text}");
         }
     }
 
     #[test]
-    fn ids_have_their_usual_spelling() {
+    fn ids_use_their_standard_format() {
         let item = InventoryItem { blob_id: BlobId(8), size: 3, copy: None };
         let report = InventoryReport {
             server_id: ServerId(2),

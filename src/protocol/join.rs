@@ -2,7 +2,7 @@
 //! never leaves the machine.
 //!
 //! ```text
-//! rm-join-BASE64URL( form 1 | authority 32 | token id 16 | end 8 | replaces 1 | UUID 16 | mac 32 )
+//! rm-join-BASE64URL( version 1 | CA key 32 | token id 16 | expiry 8 | replaces 1 | UUID 16 | mac 32 )
 //! ```
 //!
 //! The token contains the key of the cluster's CA, so that the machine can authenticate the cluster from its first
@@ -18,16 +18,16 @@ use serde::{Deserialize, Serialize};
 use super::secret::ClusterSecret;
 use ringmaster_types::{PublicKey, ServerUuid, TokenId};
 
-/// Bits that are set in the id of a token that `serve` makes for its own disks at every start. Such a token readmits a disk
-/// only after a recovery, because it must not undo an admin's removal.
+/// Bits that are set in the id of a token that `serve` makes for its own disks at every start. Such a token readmits a
+/// disk only after a recovery, because it must not undo an admin's removal.
 pub const AUTOMATIC_TOKEN_BITS: u128 = 0xffff_ffff << 96;
 
 /// The largest body of `POST /join`, in bytes.
 pub const MAX_JOIN_BYTES: usize = 8 * 1024;
 
-const START: &str = "rm-join-";
+const PREFIX: &str = "rm-join-";
 const LABEL: &str = "join token";
-const FORM: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 const BODY_BYTES: usize = 1 + 32 + 16 + 8 + 1 + 16;
 const MAC_BYTES: usize = 32;
 
@@ -46,11 +46,11 @@ pub struct JoinToken {
 /// An encoded join token. Verifying it requires the cluster secret.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct SignedToken(String);
+pub struct SignedJoinToken(String);
 
 /// Why a join token is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TokenError {
+pub enum JoinTokenError {
     #[error("this is not a join token: create one with `ringmaster join-token` and save the complete token in a file")]
     Malformed,
     #[error(
@@ -65,24 +65,24 @@ pub enum TokenError {
 }
 
 impl JoinToken {
-    pub fn sign(&self, secret: &ClusterSecret) -> SignedToken {
-        let mut form = Vec::with_capacity(BODY_BYTES + MAC_BYTES);
-        form.push(FORM);
-        form.extend(self.authority.0);
-        form.extend(self.id.0.to_be_bytes());
-        form.extend(self.ends_ms.to_be_bytes());
-        form.push(u8::from(self.replaces.is_some()));
-        form.extend(self.replaces.map_or(0, |uuid| uuid.0).to_be_bytes());
-        let mac = secret.mac(LABEL, &[&form]);
-        form.extend(mac);
-        SignedToken(format!("{START}{}", URL_SAFE_NO_PAD.encode(form)))
+    pub fn sign(&self, secret: &ClusterSecret) -> SignedJoinToken {
+        let mut bytes = Vec::with_capacity(BODY_BYTES + MAC_BYTES);
+        bytes.push(FORMAT_VERSION);
+        bytes.extend(self.authority.0);
+        bytes.extend(self.id.0.to_be_bytes());
+        bytes.extend(self.ends_ms.to_be_bytes());
+        bytes.push(u8::from(self.replaces.is_some()));
+        bytes.extend(self.replaces.map_or(0, |uuid| uuid.0).to_be_bytes());
+        let mac = secret.mac(LABEL, &[&bytes]);
+        bytes.extend(mac);
+        SignedJoinToken(format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes)))
     }
 
     fn read(form: &[u8]) -> Option<Self> {
         let (&form, rest) = form.split_first()?;
         let (authority, rest) = rest.split_first_chunk()?;
         let (id, rest) = rest.split_first_chunk()?;
-        let (ends, rest) = rest.split_first_chunk()?;
+        let (expiry, rest) = rest.split_first_chunk()?;
         let (&replaces, uuid) = rest.split_first()?;
         let uuid = ServerUuid(u128::from_be_bytes(uuid.try_into().ok()?));
         let replaces = match replaces {
@@ -93,40 +93,40 @@ impl JoinToken {
         let token = Self {
             authority: PublicKey(*authority),
             id: TokenId(u128::from_be_bytes(*id)),
-            ends_ms: u64::from_be_bytes(*ends),
+            ends_ms: u64::from_be_bytes(*expiry),
             replaces,
         };
-        (form == FORM).then_some(token)
+        (form == FORMAT_VERSION).then_some(token)
     }
 }
 
-impl SignedToken {
-    fn form(&self) -> Option<Vec<u8>> {
-        let form = URL_SAFE_NO_PAD.decode(self.0.strip_prefix(START)?).ok()?;
-        (form.len() == BODY_BYTES + MAC_BYTES).then_some(form)
+impl SignedJoinToken {
+    fn bytes(&self) -> Option<Vec<u8>> {
+        let bytes = URL_SAFE_NO_PAD.decode(self.0.strip_prefix(PREFIX)?).ok()?;
+        (bytes.len() == BODY_BYTES + MAC_BYTES).then_some(bytes)
     }
 
     /// Decodes the token without verifying it.
     ///
     /// # Errors
     /// When the token is malformed.
-    pub fn read(&self) -> Result<JoinToken, TokenError> {
-        let form = self.form().ok_or(TokenError::Malformed)?;
-        JoinToken::read(&form[..BODY_BYTES]).ok_or(TokenError::Malformed)
+    pub fn read(&self) -> Result<JoinToken, JoinTokenError> {
+        let bytes = self.bytes().ok_or(JoinTokenError::Malformed)?;
+        JoinToken::read(&bytes[..BODY_BYTES]).ok_or(JoinTokenError::Malformed)
     }
 
     /// Decodes the token, if it was signed with one of these secrets and is unexpired at `now_ms`.
     ///
     /// # Errors
     /// When the token is malformed, forged or expired.
-    pub fn verify(&self, secrets: &[ClusterSecret], now_ms: u64) -> Result<JoinToken, TokenError> {
-        let form = self.form().ok_or(TokenError::Malformed)?;
-        let (body, mac) = form.split_at(BODY_BYTES);
+    pub fn verify(&self, secrets: &[ClusterSecret], now_ms: u64) -> Result<JoinToken, JoinTokenError> {
+        let bytes = self.bytes().ok_or(JoinTokenError::Malformed)?;
+        let (body, mac) = bytes.split_at(BODY_BYTES);
         if !secrets.iter().any(|secret| secret.verify(LABEL, &[body], mac)) {
-            return Err(TokenError::Forged);
+            return Err(JoinTokenError::Forged);
         }
-        let token = JoinToken::read(body).ok_or(TokenError::Malformed)?;
-        if token.ends_ms > now_ms { Ok(token) } else { Err(TokenError::Ended) }
+        let token = JoinToken::read(body).ok_or(JoinTokenError::Malformed)?;
+        if token.ends_ms > now_ms { Ok(token) } else { Err(JoinTokenError::Ended) }
     }
 
     pub fn as_str(&self) -> &str {
@@ -134,18 +134,18 @@ impl SignedToken {
     }
 }
 
-impl FromStr for SignedToken {
-    type Err = TokenError;
+impl FromStr for SignedJoinToken {
+    type Err = JoinTokenError;
 
-    fn from_str(text: &str) -> Result<Self, TokenError> {
+    fn from_str(text: &str) -> Result<Self, JoinTokenError> {
         let token = Self(text.trim().to_owned());
         token.read().map(|_| token)
     }
 }
 
-impl fmt::Debug for SignedToken {
+impl fmt::Debug for SignedJoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SignedToken(…)")
+        f.write_str("SignedJoinToken(…)")
     }
 }
 
@@ -157,12 +157,12 @@ pub struct JoinRequest {
     pub key: PublicKey,
     /// Required for a server or a key that the cluster does not know yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token: Option<SignedToken>,
+    pub token: Option<SignedJoinToken>,
 }
 
 /// The response of `POST /join`. The certificate is no secret, because it is useless without the private key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JoinAnswer {
+pub struct JoinResponse {
     /// Base64 of DER (X.509).
     pub certificate: String,
     /// The CAs to trust, starting with the issuer of this certificate. There are two during a rotation of the cluster
@@ -187,29 +187,29 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_what_was_signed_until_it_ends() {
+    fn token_verifies_until_it_expires() {
         let signed = TOKEN.sign(&secret(1));
         assert_eq!(signed.as_str().parse(), Ok(signed.clone()));
         assert_eq!(signed.read(), Ok(TOKEN));
         assert_eq!(signed.verify(&[secret(3), secret(1)], 999), Ok(TOKEN));
-        assert_eq!(signed.verify(&[secret(3), secret(1)], 1000), Err(TokenError::Ended));
-        assert_eq!(signed.verify(&[secret(2)], 0), Err(TokenError::Forged));
+        assert_eq!(signed.verify(&[secret(3), secret(1)], 1000), Err(JoinTokenError::Ended));
+        assert_eq!(signed.verify(&[secret(2)], 0), Err(JoinTokenError::Forged));
         let plain = JoinToken { replaces: None, ..TOKEN }.sign(&secret(1));
         assert_eq!(plain.verify(&[secret(3), secret(1)], 0).map(|token| token.replaces), Ok(None));
     }
 
     #[test]
-    fn no_bit_of_it_can_be_turned() {
+    fn rejects_every_flipped_bit() {
         let signed = TOKEN.sign(&secret(1));
-        let form = signed.form().expect("well-formed");
-        for at in 0..form.len() * 8 {
-            let mut bent = form.clone();
-            bent[at / 8] ^= 1 << (at % 8);
-            let bent = SignedToken(format!("{START}{}", URL_SAFE_NO_PAD.encode(bent)));
-            assert!(bent.verify(&[secret(3), secret(1)], 0).is_err(), "bit {at}");
+        let bytes = signed.bytes().expect("well-formed");
+        for at in 0..bytes.len() * 8 {
+            let mut corrupted = bytes.clone();
+            corrupted[at / 8] ^= 1 << (at % 8);
+            let corrupted = SignedJoinToken(format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(corrupted)));
+            assert!(corrupted.verify(&[secret(3), secret(1)], 0).is_err(), "bit {at}");
         }
         for text in ["", "rm-join-", "rm-join-AAAA", &signed.as_str()[1..], &format!("{}A", signed.as_str())] {
-            assert_eq!(text.parse::<SignedToken>(), Err(TokenError::Malformed), "{text}");
+            assert_eq!(text.parse::<SignedJoinToken>(), Err(JoinTokenError::Malformed), "{text}");
         }
     }
 }

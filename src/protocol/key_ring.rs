@@ -1,9 +1,9 @@
 //! The file with the cluster secret, which is a ring of keys while the secret is being changed.
 //!
 //! ```text
-//! 64 hexadecimal digits       the key in use
-//! 64 hexadecimal digits       believed as well: the next one, or the one before
-//! stolen 16 digits            the name of a key that a thief has: what it protected ends
+//! 64 hexadecimal digits       the active key
+//! 64 hexadecimal digits       also trusted: the next or the previous key
+//! stolen 16 digits            the id of a compromised key, whose credentials are revoked
 //! ```
 //!
 //! The file normally has one line. No key ever appears in an error or a log.
@@ -20,10 +20,10 @@ use ringmaster_platform::fs;
 use ringmaster_types::SecretId;
 
 /// Maximum keys that are trusted at once. A rotation needs two, and one more if it is restarted.
-pub const MOST_KEYS: usize = 4;
+pub const MAX_KEYS: usize = 4;
 /// Maximum ids of stolen keys in a file.
-const MOST_STOLEN: usize = 16;
-const STOLEN: &str = "stolen ";
+const MAX_STOLEN: usize = 16;
+const STOLEN_PREFIX: &str = "stolen ";
 const ADVICE: &str = "copy the file from another directory node, or generate a secret with `openssl rand -hex 32`";
 
 /// One or more cluster secrets. The first is active, and all are trusted.
@@ -38,8 +38,8 @@ impl KeyRing {
     /// When there is no key, there are too many, or a key is repeated or listed as stolen.
     pub fn new(keys: Vec<ClusterSecret>, stolen: Vec<SecretId>) -> anyhow::Result<Self> {
         ensure!(!keys.is_empty(), "it has no key: {ADVICE}");
-        ensure!(keys.len() <= MOST_KEYS, "it has more than {MOST_KEYS} keys: remove the oldest, which are at the end");
-        ensure!(stolen.len() <= MOST_STOLEN, "it lists more than {MOST_STOLEN} stolen keys: remove the oldest");
+        ensure!(keys.len() <= MAX_KEYS, "it has more than {MAX_KEYS} keys: remove the oldest, which are at the end");
+        ensure!(stolen.len() <= MAX_STOLEN, "it lists more than {MAX_STOLEN} stolen keys: remove the oldest");
         let ids: Vec<SecretId> = keys.iter().map(ClusterSecret::id).collect();
         for (at, id) in ids.iter().enumerate() {
             ensure!(!ids[..at].contains(id), "it has the key {id} twice: remove one of the two lines");
@@ -58,7 +58,7 @@ impl KeyRing {
         let (mut keys, mut stolen) = (Vec::new(), Vec::new());
         for (at, line) in text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty()) {
             let number = at + 1;
-            match line.strip_prefix(STOLEN) {
+            match line.strip_prefix(STOLEN_PREFIX) {
                 Some(id) => stolen.push(SecretId::parse(id.trim()).with_context(|| {
                     format!(
                         "line {number} is not a valid stolen key id, as written by `ringmaster key-rotate --stolen`"
@@ -90,24 +90,24 @@ impl KeyRing {
     pub fn write(&self, file: &Path) -> io::Result<()> {
         // Follow a symbolic link, so that the link itself is not replaced.
         let file = fs::canonicalize(file)?;
-        let next = next_to(&file);
-        let written = self.write_to(&next, &file).and_then(|()| fs::rename(&next, &file));
+        let temp = temp_path(&file);
+        let written = self.write_to(&temp, &file).and_then(|()| fs::rename(&temp, &file));
         if written.is_err() {
-            let _ = fs::remove_file(&next);
+            let _ = fs::remove_file(&temp);
         }
         written?;
         fs::sync_folder(fs::folder_of(&file))
     }
 
-    fn write_to(&self, next: &Path, file: &Path) -> io::Result<()> {
+    fn write_to(&self, temp: &Path, file: &Path) -> io::Result<()> {
         let owner = fs::metadata(file)?;
-        let mut made = fs::create_private(next)?;
-        let own = made.metadata()?;
+        let mut created = fs::create_private(temp)?;
+        let own = created.metadata()?;
         if (own.uid(), own.gid()) != (owner.uid(), owner.gid()) {
-            made.set_owner(owner.uid(), owner.gid())?;
+            created.set_owner(owner.uid(), owner.gid())?;
         }
-        made.write_all(self.text().as_bytes())?;
-        made.sync_all()
+        created.write_all(self.text().as_bytes())?;
+        created.sync_all()
     }
 
     /// Checks that [`Self::write`] could replace the file now.
@@ -115,9 +115,9 @@ impl KeyRing {
     /// # Errors
     /// When no temporary file can be created beside it.
     pub fn check_writable(file: &Path) -> io::Result<()> {
-        let next = next_to(&fs::canonicalize(file)?);
-        fs::create_private(&next)?;
-        fs::remove_file(next)
+        let temp = temp_path(&fs::canonicalize(file)?);
+        fs::create_private(&temp)?;
+        fs::remove_file(temp)
     }
 
     fn text(&self) -> String {
@@ -126,7 +126,7 @@ impl KeyRing {
             let _ = writeln!(text, "{}", key.text());
         }
         for id in &self.stolen {
-            let _ = writeln!(text, "{STOLEN}{id}");
+            let _ = writeln!(text, "{STOLEN_PREFIX}{id}");
         }
         text
     }
@@ -166,14 +166,14 @@ impl KeyRing {
     /// # Errors
     /// When `fresh` is one of the stolen keys.
     pub fn after_theft(&self, fresh: ClusterSecret) -> anyhow::Result<Self> {
-        let stolen = self.ids().into_iter().chain(self.stolen.iter().copied()).take(MOST_STOLEN).collect();
+        let stolen = self.ids().into_iter().chain(self.stolen.iter().copied()).take(MAX_STOLEN).collect();
         Self::new(vec![fresh], stolen)
     }
 }
 
 /// A random temporary name beside `file`. A process id would not be unique: several nodes may share the file, each as
 /// process 1 of its container.
-fn next_to(file: &Path) -> PathBuf {
+fn temp_path(file: &Path) -> PathBuf {
     let mut name = file.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{:016x}.next", RandomState::new().hash_one(())));
     file.with_file_name(name)
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_key_is_in_use_and_all_are_believed() {
+    fn first_key_is_active_and_all_are_trusted() {
         let (one, two) = (line("1"), line("2"));
         for text in [one.clone(), format!("{one}\n"), format!("\n  {one}\r\n\n")] {
             let ring = KeyRing::parse(&text).expect("one key, as ever");
@@ -204,11 +204,11 @@ mod tests {
     }
 
     #[test]
-    fn bad_files_are_refused_without_a_word_of_what_is_in_them() {
+    fn rejects_invalid_files_without_revealing_keys() {
         let one = line("1");
         let own = KeyRing::parse(&one).expect("a ring").ids()[0];
         let five: String = ["1", "2", "3", "4", "5"].map(|digit| line(digit) + "\n").concat();
-        for (text, said) in [
+        for (text, expected) in [
             (String::new(), "no key"),
             (" \n\n".to_owned(), "no key"),
             ("stolen 00000000000000ff".to_owned(), "no key"),
@@ -224,13 +224,13 @@ mod tests {
             (format!("{one}\nstolen {own}"), "also lists it as stolen"),
         ] {
             let error = format!("{:#}", KeyRing::parse(&text).expect_err(&text));
-            assert!(error.contains(said), "{text:?}: {error}");
+            assert!(error.contains(expected), "{text:?}: {error}");
             assert!(!error.contains(&one[..16]) && !error.contains("secret\""), "{error}");
         }
     }
 
     #[test]
-    fn it_takes_the_place_of_its_file_whole_and_for_its_owner_alone() {
+    fn replaces_file_atomically_with_private_permissions() {
         let dir = tempfile::tempdir().expect("a directory");
         let (file, link) = (dir.path().join("cluster.secret"), dir.path().join("link"));
         std::fs::write(&file, line("1")).expect("written");
@@ -240,11 +240,11 @@ mod tests {
         std::os::unix::fs::symlink("cluster.secret", &link).expect("linked");
         let ring = KeyRing::read(&link).expect("a ring");
         KeyRing::check_writable(&link).expect("it can be written");
-        let next = ring.after_theft(ClusterSecret::from_bytes([7; 32])).expect("a ring");
-        next.write(&link).expect("written");
+        let temp = ring.after_theft(ClusterSecret::from_bytes([7; 32])).expect("a ring");
+        temp.write(&link).expect("written");
         assert!(std::fs::symlink_metadata(&link).expect("there").is_symlink());
         let read = KeyRing::read(&file).expect("what was written, with its mode");
-        assert!(read.is_stolen(ring.ids()[0]) && read.ids() == next.ids());
+        assert!(read.is_stolen(ring.ids()[0]) && read.ids() == temp.ids());
         assert_eq!(std::fs::read_dir(dir.path()).expect("listed").count(), 2, "nothing is left beside it");
         KeyRing::read(&dir.path().join("none")).expect_err("there is no such file");
         KeyRing::check_writable(Path::new("/proc/version")).expect_err("nobody writes there");

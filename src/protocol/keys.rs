@@ -9,13 +9,13 @@ use super::sharing::SharePermission;
 use ringmaster_types::AccessKey;
 
 /// Encodes an access key and its secret for a link, in base64url.
-pub fn link_of(access_key: AccessKey, secret_key: &str) -> String {
+pub fn encode_link(access_key: AccessKey, secret_key: &str) -> String {
     let secret = hex::decode(secret_key).unwrap_or_default();
     URL_SAFE_NO_PAD.encode([&access_key.0.to_be_bytes()[..], &secret].concat())
 }
 
 /// The access key and secret in a link; `None` if it is malformed.
-pub fn key_of(link: &str) -> Option<(AccessKey, String)> {
+pub fn decode_link(link: &str) -> Option<(AccessKey, String)> {
     let bytes = URL_SAFE_NO_PAD.decode(link).ok()?;
     let (access_key, secret) = bytes.split_first_chunk()?;
     Some((AccessKey(u128::from_be_bytes(*access_key)), hex::encode(secret)))
@@ -24,7 +24,7 @@ pub fn key_of(link: &str) -> Option<(AccessKey, String)> {
 /// `POST /keys`. Without a file or directory, the key covers everything that its user can access.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct MakeKey {
+pub struct CreateKeyRequest {
     /// A label of 1 to 64 bytes.
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,7 +52,7 @@ pub struct MakeKey {
 #[non_exhaustive]
 pub struct KeyRequest {
     #[serde(flatten)]
-    pub key: MakeKey,
+    pub key: CreateKeyRequest,
     /// The key may also change bucket settings, delete versions and bypass governance. It needs write permission.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub manage: bool,
@@ -64,8 +64,8 @@ pub struct KeyRequest {
     pub secret_key: Option<String>,
 }
 
-impl From<MakeKey> for KeyRequest {
-    fn from(key: MakeKey) -> Self {
+impl From<CreateKeyRequest> for KeyRequest {
+    fn from(key: CreateKeyRequest) -> Self {
         Self { key, manage: false, access_key: None, secret_key: None }
     }
 }
@@ -105,7 +105,7 @@ pub struct KeyList {
 
 /// A new key. Its secret is shown only in this response.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MadeKey {
+pub struct CreateKeyResponse {
     pub access_key: String,
     pub secret_key: String,
     pub expires_at: Option<String>,
@@ -113,7 +113,7 @@ pub struct MadeKey {
     pub link: Option<String>,
 }
 
-impl std::fmt::Debug for MadeKey {
+impl std::fmt::Debug for CreateKeyResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("MadeKey").field("access_key", &self.access_key).finish_non_exhaustive()
     }
@@ -134,7 +134,7 @@ pub struct LinkQuery {
 
 /// The form of `POST /link/…`: every field may be left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Visit {
+pub struct LinkVisitForm {
     pub password: Option<String>,
     /// An id from the link's page. Requests with the same id count as one visitor.
     pub visitor: Option<String>,
@@ -165,6 +165,6 @@ pub struct KeyInfo {
 
 /// A user's access keys, newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Keys {
+pub struct KeyInfoList {
     pub keys: Vec<KeyInfo>,
 }

@@ -1,7 +1,7 @@
 //! The data that travels over HTTP: JSON types, error codes, capabilities and tickets.
 //!
-//! This crate holds types and their validation only; it opens no connection and knows no rule of the state machine. Start
-//! with [`api`] and [`problem`].
+//! This crate holds types and their validation only; it opens no connection and knows no rule of the state machine.
+//! Start with [`api`] and [`problem`].
 
 pub mod accounts;
 pub mod admin;
@@ -12,6 +12,7 @@ pub mod buckets;
 pub mod capability;
 pub mod changes;
 pub mod cluster_health;
+pub mod escape;
 pub mod fs;
 pub mod generation;
 pub mod groups;
@@ -20,6 +21,7 @@ pub mod inventory;
 pub mod join;
 pub mod key_ring;
 pub mod keys;
+pub mod link_pass;
 pub mod links;
 pub mod lost;
 pub mod member_url;
@@ -35,14 +37,12 @@ pub mod sealed;
 pub mod secret;
 pub mod setup;
 pub mod sharing;
-pub mod shown;
 pub mod sign_in;
 pub mod signature;
 mod sweep_json;
 pub mod ticket;
 pub mod uploads;
 pub mod versions;
-pub mod visit;
 
 pub use ringmaster_types::parse_sha256;
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::api::{FileName, Kind};
+use super::api::{EntryKindName, FileSelector};
 
 /// The file limit of an upload link whose creator sets none.
 pub const DEFAULT_MAX_FILES: u32 = 1000;
@@ -13,7 +13,7 @@ pub const DEFAULT_MAX_BYTES: u64 = 10_000_000_000;
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
-pub struct MakeUploadLink {
+pub struct CreateUploadLinkRequest {
     /// A label of 1 to 64 bytes, which visitors do not see.
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,10 +35,10 @@ pub struct MakeUploadLink {
     pub max_bytes: Option<u64>,
 }
 
-impl MakeUploadLink {
+impl CreateUploadLinkRequest {
     /// A link with the default limits, no password and no expiry.
-    pub fn new(name: String, folder: FileName) -> Self {
-        let FileName { file_id, path, owner } = folder;
+    pub fn new(name: String, folder: FileSelector) -> Self {
+        let FileSelector { file_id, path, owner } = folder;
         Self { name, file_id, path, owner, expires_at: None, password: None, max_files: None, max_bytes: None }
     }
 }
@@ -96,7 +96,7 @@ impl std::fmt::Debug for LinkInfo {
 /// `GET /links`: the newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Links {
+pub struct LinkList {
     pub links: Vec<LinkInfo>,
 }
 
@@ -117,16 +117,16 @@ impl UploadReceipt {
 /// A file or directory that the caller has shared with users or groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct GivenShare {
+pub struct OutgoingShareInfo {
     pub file_id: u64,
     pub path: String,
-    pub kind: Kind,
+    pub kind: EntryKindName,
     /// The names of the users and groups, at most 64.
     pub with: Vec<String>,
 }
 
-impl GivenShare {
-    pub const fn new(file_id: u64, path: String, kind: Kind, with: Vec<String>) -> Self {
+impl OutgoingShareInfo {
+    pub const fn new(file_id: u64, path: String, kind: EntryKindName, with: Vec<String>) -> Self {
         Self { file_id, path, kind, with }
     }
 }
@@ -134,13 +134,13 @@ impl GivenShare {
 /// `GET /shares/given`. A page may be empty and still have a successor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct GivenShares {
-    pub shares: Vec<GivenShare>,
+pub struct OutgoingShareList {
+    pub shares: Vec<OutgoingShareInfo>,
     pub next_cursor: Option<String>,
 }
 
-impl GivenShares {
-    pub const fn new(shares: Vec<GivenShare>, next_cursor: Option<String>) -> Self {
+impl OutgoingShareList {
+    pub const fn new(shares: Vec<OutgoingShareInfo>, next_cursor: Option<String>) -> Self {
         Self { shares, next_cursor }
     }
 }

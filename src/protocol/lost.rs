@@ -25,7 +25,7 @@ pub struct LostQuery {
 
 /// One version of a file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LostFile {
+pub struct LostFileInfo {
     pub file_id: u64,
     pub owner: String,
     /// In the trash, the path from which it was deleted.
@@ -39,13 +39,13 @@ pub struct LostFile {
 
 /// A page may be empty and still have a next one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LostFiles {
-    pub files: Vec<LostFile>,
+pub struct LostFileList {
+    pub files: Vec<LostFileInfo>,
     pub next_cursor: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LostExtent {
+pub struct LostExtentInfo {
     pub content_id: String,
     pub offset: u64,
     pub blob_id: String,
@@ -62,7 +62,7 @@ pub struct LostExtent {
     pub blocked: Option<String>,
 }
 
-impl LostExtent {
+impl LostExtentInfo {
     pub fn name(&self) -> ExtentName {
         ExtentName { content_id: self.content_id.clone(), offset: self.offset }
     }
@@ -70,8 +70,8 @@ impl LostExtent {
 
 /// A page may be empty and still have a next one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LostExtents {
-    pub extents: Vec<LostExtent>,
+pub struct LostExtentList {
+    pub extents: Vec<LostExtentInfo>,
     pub next_cursor: Option<String>,
 }
 
@@ -83,12 +83,12 @@ pub struct ExtentName {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct WriteOff {
+pub struct WriteOffRequest {
     pub extents: Vec<ExtentName>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WrittenOff {
+pub struct WriteOffResponse {
     /// The number of extents that were changed.
     pub extents: u64,
 }
@@ -99,7 +99,7 @@ pub struct ReadableQuery {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Readable {
+pub struct ReadableResponse {
     /// The caller has access to the file, and each of its bytes has an undamaged copy on a running file server.
     pub readable: bool,
     /// No file of the cluster lacks such a copy, so there is no need to ask about others. `false` means unknown.

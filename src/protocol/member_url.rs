@@ -1,7 +1,7 @@
 //! How a command that has the cluster secret finds a node's peer URL from its HTTP URL: two headers of `GET /healthz`.
 //!
-//! The proof gives access to nothing else, so it may travel without TLS. The peer URL needs no protection either, because
-//! both ends of a connection to it authenticate each other.
+//! The proof gives access to nothing else, so it may travel without TLS. The peer URL needs no protection either,
+//! because both ends of a connection to it authenticate each other.
 
 use super::secret::ClusterSecret;
 

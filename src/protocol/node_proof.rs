@@ -1,8 +1,8 @@
 //! How a client verifies that a URL belongs to a directory node of its cluster, before it sends a token there.
 //!
 //! A node that the client trusts reports the cluster's public key with `GET /cluster`. The client then sends a random
-//! challenge to `GET /healthz` at the other URL. The node there signs the challenge together with the cluster id and its own
-//! advertised URL, so a host cannot pass by relaying the challenge to a node that has another URL.
+//! challenge to `GET /healthz` at the other URL. The node there signs the challenge together with the cluster id and
+//! its own advertised URL, so a host cannot pass by relaying the challenge to a node that has another URL.
 
 use super::signature::{self, SigningKey};
 use ringmaster_types::PublicKey;
@@ -20,14 +20,14 @@ pub const MAX_CHALLENGE_BYTES: usize = 64;
 
 /// The statement that a node signs. None of the parts can contain a line break.
 #[derive(Clone, Copy, Debug)]
-pub struct Statement<'a> {
+pub struct NodeProofStatement<'a> {
     pub cluster_id: &'a str,
     /// The node's URL as an origin (RFC 6454), such as `https://node1.example.com:7400`.
     pub origin: &'a str,
     pub challenge: &'a str,
 }
 
-impl Statement<'_> {
+impl NodeProofStatement<'_> {
     /// The value of [`NODE_PROOF`].
     pub fn sign(&self, key: &SigningKey) -> String {
         hex::encode(key.sign(self.message().as_bytes()))
@@ -57,15 +57,15 @@ mod tests {
     fn a_proof_is_valid_for_one_key_cluster_url_and_challenge() {
         let key = SigningKey::from_seed(&[1; 32]);
         let public = parse_key(&key.public().to_string()).expect("a key");
-        let statement = Statement { cluster_id: "a", origin: "http://one:7400", challenge: "x" };
+        let statement = NodeProofStatement { cluster_id: "a", origin: "http://one:7400", challenge: "x" };
         let proof = statement.sign(&key);
         assert!(statement.is_proven_by(public, &proof));
         assert!(!statement.is_proven_by(SigningKey::from_seed(&[2; 32]).public(), &proof));
         assert!(!statement.is_proven_by(public, "") && !statement.is_proven_by(public, "not hexadecimal"));
         for other in [
-            Statement { cluster_id: "b", ..statement },
-            Statement { origin: "http://two:7400", ..statement },
-            Statement { challenge: "y", ..statement },
+            NodeProofStatement { cluster_id: "b", ..statement },
+            NodeProofStatement { origin: "http://two:7400", ..statement },
+            NodeProofStatement { challenge: "y", ..statement },
         ] {
             assert!(!other.is_proven_by(public, &proof), "{other:?}");
         }

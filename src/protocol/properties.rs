@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::api::FileName;
+use super::api::FileSelector;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Property {
+pub struct PropertyInfo {
     /// 1 to 512 bytes without control characters.
     pub name: String,
     pub value: String,
@@ -13,18 +13,18 @@ pub struct Property {
 
 /// An entry's properties, sorted by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Properties {
+pub struct PropertiesResponse {
     pub file_id: u64,
-    pub properties: Vec<Property>,
+    pub properties: Vec<PropertyInfo>,
 }
 
 /// `POST /properties`: sets and removes properties atomically. The response is 204.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SetProperties {
+pub struct SetPropertiesRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub set: Vec<Property>,
+    pub set: Vec<PropertyInfo>,
     /// Removing a missing property is not an error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,

@@ -4,14 +4,14 @@ use std::ops::Range;
 
 /// One requested range. The API, the file servers and the command line share its parser.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ByteRange {
+pub enum HttpByteRange {
     /// From `first` to `last` inclusive, or to the end.
     From { first: u64, last: Option<u64> },
     /// This many bytes at the end.
     Last(u64),
 }
 
-impl ByteRange {
+impl HttpByteRange {
     /// Parses `FIRST-LAST`, `FIRST-` or `-COUNT`. A number above `u64::MAX` reads as `u64::MAX`: no file is that long.
     pub fn parse(text: &str) -> Option<Self> {
         match text.split_once('-')? {

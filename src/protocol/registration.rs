@@ -6,11 +6,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::api::ServerState;
+use super::api::ServerStateName;
 use ringmaster_types::{ClusterId, Epoch, Incarnation, PublicKey, ServerId, ServerUuid};
 
-/// The header in which a file server sends its `server.machine` with `POST /register` and `POST /heartbeat`. Without it, or
-/// if it is empty, the machine is the host of the server's URL.
+/// The header in which a file server sends its `server.machine` with `POST /register` and `POST /heartbeat`. Without
+/// it, or if it is empty, the machine is the host of the server's URL.
 pub const MACHINE_HEADER: &str = "ringmaster-machine";
 
 /// The header in which a file server sends the path of its data directory, as UTF-8. It is only shown to admins.
@@ -58,7 +58,7 @@ const fn default_inventory_ms() -> u64 {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RegisterAnswer {
+pub struct RegisterResponse {
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     pub epoch: Epoch,
@@ -137,11 +137,11 @@ pub struct ScrubPass {
 /// The response to a heartbeat. The server registers again if it gets `known: false`, another epoch, or the state
 /// `down`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeartbeatAnswer {
+pub struct HeartbeatResponse {
     pub known: bool,
     /// The server's epoch according to the responding node; 0 if unknown.
     pub epoch: Epoch,
-    pub state: ServerState,
+    pub state: ServerStateName,
     pub directory: Vec<String>,
     /// Absent if the server already has this revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -10,8 +10,8 @@ use ringmaster_types::WrappedKey;
 
 /// `GET /restore`: whether a cluster can be restored, is being restored, or was.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Status {
-    pub state: State,
+pub struct RestoreStatusResponse {
+    pub state: RestoreStateName,
     /// SHA-256 of the index of the backup, where there is one.
     pub backup: Option<String>,
     pub cluster_id: String,
@@ -20,22 +20,22 @@ pub struct Status {
     pub schema_version: u64,
     /// The numbers of rows restored so far; absent if no restore has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub came: Option<Came>,
+    pub came: Option<RestoredRowCounts>,
     /// The key that encrypts the secrets of access keys. Absent if the cluster has only just started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub data_key: Option<DataKey>,
+    pub data_key: Option<WrappedKeyInfo>,
 }
 
 /// The cluster's data key, wrapped by the cluster secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DataKey {
+pub struct WrappedKeyInfo {
     /// The id of the cluster secret that unwraps the key.
     pub secret: String,
     /// Base64.
     pub sealed: String,
 }
 
-impl DataKey {
+impl WrappedKeyInfo {
     pub fn of(wrapped: &WrappedKey) -> Self {
         Self { secret: wrapped.by.to_string(), sealed: BASE64_STANDARD.encode(&wrapped.sealed) }
     }
@@ -47,7 +47,7 @@ impl DataKey {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Came {
+pub struct RestoredRowCounts {
     pub entries: u64,
     pub users: u64,
     pub grants: u64,
@@ -62,7 +62,7 @@ pub struct Came {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum State {
+pub enum RestoreStateName {
     /// No account has ever been created.
     New,
     Restoring,
@@ -74,16 +74,16 @@ pub enum State {
 /// `POST /restore/rows`: at most 200 rows of the index. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Rows {
+pub struct RestoreRowsRequest {
     pub backup: String,
-    pub rows: Vec<Row>,
+    pub rows: Vec<EncodedRow>,
     /// Cluster time of the backup.
     pub taken_at: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Row {
+pub struct EncodedRow {
     pub table: String,
     /// The key and the value are in Base64.
     pub key: String,
@@ -93,13 +93,13 @@ pub struct Row {
 /// `POST /restore/missing`: finds which of at most 1,000 contents have not been restored yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Contents {
+pub struct ContentIdList {
     pub content_ids: Vec<String>,
 }
 
 /// The query of `PUT /restore/content`, whose body is the content's bytes. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Content {
+pub struct RestoreContentQuery {
     pub backup: String,
     pub content_id: String,
     /// Its row of `contents`, in URL-safe base64 without padding.
@@ -109,7 +109,7 @@ pub struct Content {
 /// `POST /restore/done`: puts the cluster into service if the restored rows match these counts. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Done {
+pub struct RestoreDoneRequest {
     pub backup: String,
     pub entries: u64,
     pub users: u64,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Unknown fields are refused, because a misspelt one would clear a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SetRetention {
+pub struct SetRetentionRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,7 +31,7 @@ pub struct OwnRetention {
 
 /// The retention values in effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Retained {
+pub struct EffectiveRetentionInfo {
     /// How many older versions of a file an update keeps; 0 for none.
     pub versions_keep: u32,
     /// How long old versions are retained; 0 disables them.
@@ -40,7 +40,7 @@ pub struct Retained {
     pub trash_ms: u64,
 }
 
-impl Retained {
+impl EffectiveRetentionInfo {
     /// Whether the bucket's versioning applies in place of retention. It is reported as the largest possible values.
     pub const fn is_versioned(&self) -> bool {
         self.versions_keep == u32::MAX
@@ -49,16 +49,16 @@ impl Retained {
 
 /// An entry's own and effective retention settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Retention {
+pub struct RetentionInfo {
     pub file_id: u64,
     pub path: String,
     pub own: OwnRetention,
     /// The values that apply to a file, or to a directory's children.
-    pub effective: Retained,
+    pub effective: EffectiveRetentionInfo,
 }
 
 /// The directories of a tree that have their own settings, sorted by path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Retentions {
-    pub directories: Vec<Retention>,
+pub struct RetentionList {
+    pub directories: Vec<RetentionInfo>,
 }

@@ -1,11 +1,12 @@
-//! Safe mode, in which no stored copy is deleted, and the log position by which file servers reveal a rewound directory.
+//! Safe mode, in which no stored copy is deleted, and the log position by which file servers reveal a rewound
+//! directory.
 
 use serde::{Deserialize, Serialize};
 
 /// The response of `GET /safe-mode` and `POST /admin/safe-mode`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct SafeMode {
+pub struct SafeModeResponse {
     pub on: bool,
     /// Why it is on, oldest first.
     pub causes: Vec<SafeModeCause>,
@@ -14,8 +15,8 @@ pub struct SafeMode {
     /// Copies in quarantine: they belong to no file in the index.
     pub orphans: u64,
     pub orphan_bytes: u64,
-    /// Those of the orphans that were stored before a directory node restarted. They stay until an admin turns safe mode
-    /// off, which also works while it is off.
+    /// Those of the orphans that were stored before a directory node restarted. They stay until an admin turns safe
+    /// mode off, which also works while it is off.
     #[serde(default)]
     pub unconfirmed_orphans: u64,
     /// How long an orphan is kept after it was found, in milliseconds.
@@ -55,15 +56,16 @@ impl SafeModeChange {
     }
 
     /// Turns safe mode off, unless it has a cause that `seen` does not have.
-    pub fn off(seen: &SafeMode) -> Self {
+    pub fn off(seen: &SafeModeResponse) -> Self {
         Self { on: false, note: None, accept: Some(seen.causes.iter().map(|cause| cause.reason.clone()).collect()) }
     }
 }
 
-/// The header in which a directory node says what a deletion is based on: [`LogPosition::to_header`] of the index that lists
-/// the copies as garbage, or [`OWN_COPIES`]. Releases before schema 2 neither send nor read it.
+/// The header in which a directory node says what a deletion is based on: [`LogPosition::to_header`] of the index that
+/// lists the copies as garbage, or [`OWN_COPIES`]. Releases before schema 2 neither send nor read it.
 pub const LOG_POSITION: &str = "ringmaster-log-position";
-/// The value of [`LOG_POSITION`] when a node takes back copies of a write of its own, which no rewound index can affect.
+/// The value of [`LOG_POSITION`] when a node takes back copies of a write of its own, which no rewound index can
+/// affect.
 pub const OWN_COPIES: &str = "none";
 
 /// A position in the directory's log: the body and the response of a file server's `POST /log-position`.

@@ -22,45 +22,51 @@ const DATA_KEY: &str = "data key";
 
 /// Encrypts the secret of an access key for storage.
 pub fn seal(data_key: &ClusterSecret, access_key: AccessKey, secret: &str, random: [u8; SEAL_BYTES]) -> Vec<u8> {
-    close(data_key, SECRETS, &access_key.0.to_be_bytes(), secret.as_bytes(), random)
+    encrypt(data_key, SECRETS, &access_key.0.to_be_bytes(), secret.as_bytes(), random)
 }
 
 /// Decrypts a secret. `None` if it was sealed under another data key, or for another access key.
 pub fn unseal(data_key: &ClusterSecret, access_key: AccessKey, sealed: &[u8]) -> Option<String> {
-    String::from_utf8(open(data_key, SECRETS, &access_key.0.to_be_bytes(), sealed)?).ok()
+    String::from_utf8(decrypt(data_key, SECRETS, &access_key.0.to_be_bytes(), sealed)?).ok()
 }
 
 /// Encrypts the data key for storage.
 pub fn wrap(secret: &ClusterSecret, data_key: &ClusterSecret, random: [u8; SEAL_BYTES]) -> WrappedKey {
-    WrappedKey { by: secret.id(), sealed: close(secret, DATA_KEY, &[], data_key.bytes(), random) }
+    WrappedKey { by: secret.id(), sealed: encrypt(secret, DATA_KEY, &[], data_key.bytes(), random) }
 }
 
 /// Decrypts the data key. `None` if no key of the ring has wrapped it.
 pub fn unwrap(ring: &KeyRing, wrapped: &WrappedKey) -> Option<ClusterSecret> {
-    let data_key = open(ring.find(wrapped.by)?, DATA_KEY, &[], &wrapped.sealed)?;
+    let data_key = decrypt(ring.find(wrapped.by)?, DATA_KEY, &[], &wrapped.sealed)?;
     Some(ClusterSecret::from_bytes(data_key.try_into().ok()?))
 }
 
 /// # Panics
 /// Never: the key has the cipher's length, and the input is far below its limits.
-fn close(by: &ClusterSecret, purpose: &str, bound_to: &[u8], secret: &[u8], random: [u8; SEAL_BYTES]) -> Vec<u8> {
+fn encrypt(
+    master_key: &ClusterSecret,
+    purpose: &str,
+    associated_data: &[u8],
+    secret: &[u8],
+    random: [u8; SEAL_BYTES],
+) -> Vec<u8> {
     let mut sealed = secret.to_vec();
-    key(by, purpose)
-        .seal_in_place_append_tag(Nonce::assume_unique_for_key(random), Aad::from(bound_to), &mut sealed)
+    key(master_key, purpose)
+        .seal_in_place_append_tag(Nonce::assume_unique_for_key(random), Aad::from(associated_data), &mut sealed)
         .expect("a secret of some bytes can be sealed");
     [&random[..], &sealed].concat()
 }
 
-fn open(by: &ClusterSecret, purpose: &str, bound_to: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+fn decrypt(master_key: &ClusterSecret, purpose: &str, associated_data: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
     let (random, sealed) = sealed.split_first_chunk::<SEAL_BYTES>()?;
     let mut sealed = sealed.to_vec();
     let nonce = Nonce::assume_unique_for_key(*random);
-    let secret = key(by, purpose).open_in_place(nonce, Aad::from(bound_to), &mut sealed).ok()?;
+    let secret = key(master_key, purpose).open_in_place(nonce, Aad::from(associated_data), &mut sealed).ok()?;
     Some(secret.to_vec())
 }
 
-fn key(by: &ClusterSecret, purpose: &str) -> LessSafeKey {
-    let key = UnboundKey::new(&AES_256_GCM, &by.derive(purpose));
+fn key(master_key: &ClusterSecret, purpose: &str) -> LessSafeKey {
+    let key = UnboundKey::new(&AES_256_GCM, &master_key.derive(purpose));
     LessSafeKey::new(key.expect("the cipher takes 256 bits"))
 }
 
@@ -69,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_opens_for_its_cluster_and_its_access_key_alone() {
+    fn unseals_only_with_same_data_key_and_access_key() {
         let cluster = |byte| ClusterSecret::from_bytes([byte; 32]);
         let sealed = seal(&cluster(1), AccessKey(7), "secret", [9; SEAL_BYTES]);
         assert!(!sealed.windows(6).any(|part| part == b"secret"));
@@ -86,13 +92,13 @@ mod tests {
 
     /// Later releases must be able to read stored secrets.
     #[test]
-    fn the_form_never_changes() {
+    fn sealed_format_is_stable() {
         let sealed = seal(&ClusterSecret::from_bytes([5; 32]), AccessKey(7), "secret", [9; SEAL_BYTES]);
         assert_eq!(hex::encode(sealed), "0909090909090909090909093ca71f9609621898de11f7194c2a4e8e11f611c3d530");
     }
 
     #[test]
-    fn the_data_key_opens_for_each_ring_that_has_the_key_it_is_wrapped_by() {
+    fn any_ring_with_the_wrapping_key_unwraps_the_data_key() {
         let secret = |byte| ClusterSecret::from_bytes([byte; 32]);
         let ring =
             |bytes: &[u8]| KeyRing::new(bytes.iter().copied().map(secret).collect(), Vec::new()).expect("a ring");

@@ -31,7 +31,7 @@ impl SetupCode {
 
     /// Parses a code as a person types it; `None` if it is malformed.
     pub fn read(text: &str) -> Option<Self> {
-        written(text)
+        normalize(text)
             .as_slice()
             .try_into()
             .ok()
@@ -42,17 +42,17 @@ impl SetupCode {
     /// Compares typed text with this code in constant time. Case, spaces and dashes are ignored; O reads as 0, and I
     /// and L as 1.
     pub fn is(&self, text: &str) -> bool {
-        let read = written(text);
+        let read = normalize(text);
         read.len() == LENGTH && bool::from(self.0.as_slice().ct_eq(&read))
     }
 }
 
-fn written(text: &str) -> Vec<u8> {
+fn normalize(text: &str) -> Vec<u8> {
     let read = text.bytes().filter(|byte| !matches!(byte, b'-' | b' ')).take(LENGTH + 1);
-    read.map(|byte| byte.to_ascii_uppercase()).map(meant).collect()
+    read.map(|byte| byte.to_ascii_uppercase()).map(canonical_symbol).collect()
 }
 
-fn meant(byte: u8) -> u8 {
+fn canonical_symbol(byte: u8) -> u8 {
     match byte {
         b'O' => b'0',
         b'I' | b'L' => b'1',
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_the_same_at_every_node_and_read_as_people_write_it() {
+    fn code_is_deterministic_and_parsed_leniently() {
         let secret = ClusterSecret::from_bytes([7; 32]);
         let code = SetupCode::of(&secret);
         let text = code.to_string();

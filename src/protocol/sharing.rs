@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::api::FileName;
+use super::api::FileSelector;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Share {
+pub struct ShareRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     /// A user's name, or a group's.
     pub username: String,
     pub permission: SharePermission,
@@ -21,9 +21,9 @@ pub enum SharePermission {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Unshare {
+pub struct UnshareRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     /// A user's name, or a group's.
     pub username: String,
 }
@@ -44,7 +44,7 @@ pub struct ShareInfo {
 
 /// A share that the caller has neither accepted nor declined.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WaitingShare {
+pub struct PendingShareInfo {
     pub file_id: u64,
     /// The owner's username.
     pub owner: String,
@@ -57,14 +57,14 @@ pub struct WaitingShare {
 
 /// `GET /shares/waiting`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WaitingShares {
-    pub shares: Vec<WaitingShare>,
+pub struct PendingShareList {
+    pub shares: Vec<PendingShareInfo>,
 }
 
 /// `POST /shares/answer`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AnswerShare {
+pub struct ShareDecisionRequest {
     pub file_id: u64,
     /// False declines the share. The owner may then offer it again.
     pub accept: bool,
@@ -72,12 +72,12 @@ pub struct AnswerShare {
 
 /// `GET /share`: the shares of the entry itself, then those of its ancestors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shares {
+pub struct ShareList {
     pub shares: Vec<ShareInfo>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Granted {
+pub struct ShareResponse {
     pub file_id: u64,
     /// The name of the user or group.
     pub username: String,

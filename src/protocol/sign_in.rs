@@ -15,22 +15,22 @@ pub const COOKIE: &str = "ringmaster-sign-in";
 /// The time allowed for logging in at the identity provider, in milliseconds.
 pub const LIFETIME_MS: u64 = 10 * 60 * 1000;
 /// The longest accepted authorization code, in bytes. Browsers limit a cookie to 4,096 bytes.
-pub const LONGEST_CODE: usize = 2048;
+pub const MAX_CODE_BYTES: usize = 2048;
 /// The number of random bytes that each encryption needs.
-pub const SEAL_BYTES: usize = SALT + NONCE_LEN;
+pub const SEAL_BYTES: usize = SALT_BYTES + NONCE_LEN;
 /// Each cookie has its own salted key, because unauthenticated clients can request more cookies than one key may safely
 /// encrypt.
-const SALT: usize = 16;
+const SALT_BYTES: usize = 16;
 
 /// The contents of the cookie.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SignIn {
+pub struct SignInCookie {
     seed: [u8; 32],
     /// The URL to which the provider redirects the browser.
     pub redirect_uri: String,
     /// The expiry time, in milliseconds since 1970 by the cluster's agreed time.
     ends_ms: u64,
-    pub came: Came,
+    pub came: ProviderCallback,
     /// The provider's error, if it refused the login. Nodes of earlier releases ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     refusal: Option<String>,
@@ -38,7 +38,7 @@ pub struct SignIn {
 
 /// The result with which the browser returned from the identity provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Came {
+pub enum ProviderCallback {
     #[default]
     Nothing,
     Code(String),
@@ -48,15 +48,21 @@ pub enum Came {
     Unavailable,
 }
 
-impl SignIn {
+impl SignInCookie {
     pub fn begin(seed: [u8; 32], redirect_uri: String, now_ms: u64) -> Self {
-        Self { seed, redirect_uri, ends_ms: now_ms.saturating_add(LIFETIME_MS), came: Came::Nothing, refusal: None }
+        Self {
+            seed,
+            redirect_uri,
+            ends_ms: now_ms.saturating_add(LIFETIME_MS),
+            came: ProviderCallback::Nothing,
+            refusal: None,
+        }
     }
 
     /// Records that the provider refused the login. `reason` must be at most half of `MAX_CODE_BYTES` to fit the
     /// cookie.
     pub fn refuse(&mut self, reason: Option<String>) {
-        self.came = Came::Refused;
+        self.came = ProviderCallback::Refused;
         self.refusal = reason;
     }
 
@@ -91,7 +97,7 @@ impl SignIn {
     /// Never: the key has the cipher's length, and the input is far below its limits.
     pub fn seal(&self, cluster: &ClusterSecret, random: [u8; SEAL_BYTES]) -> String {
         let mut sealed = serde_json::to_vec(self).expect("texts and numbers are JSON");
-        let (salt, nonce) = random.split_first_chunk::<SALT>().expect("it is longer");
+        let (salt, nonce) = random.split_first_chunk::<SALT_BYTES>().expect("it is longer");
         let nonce = Nonce::try_assume_unique_for_key(nonce).expect("the rest is the nonce");
         key(cluster, salt)
             .seal_in_place_append_tag(nonce, Aad::empty(), &mut sealed)
@@ -102,7 +108,7 @@ impl SignIn {
     /// Decrypts a cookie. `None` if it is not from this cluster or has expired.
     pub fn open(cluster: &ClusterSecret, cookie: &str, now_ms: u64) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(cookie).ok()?;
-        let (salt, rest) = bytes.split_first_chunk::<SALT>()?;
+        let (salt, rest) = bytes.split_first_chunk::<SALT_BYTES>()?;
         let (nonce, sealed) = rest.split_first_chunk::<NONCE_LEN>()?;
         let mut sealed = sealed.to_vec();
         let opened = key(cluster, salt).open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut sealed);
@@ -111,7 +117,7 @@ impl SignIn {
     }
 }
 
-fn key(cluster: &ClusterSecret, salt: &[u8; SALT]) -> LessSafeKey {
+fn key(cluster: &ClusterSecret, salt: &[u8; SALT_BYTES]) -> LessSafeKey {
     let key = UnboundKey::new(&AES_256_GCM, &cluster.derive(&format!("sign-in {}", hex::encode(salt))));
     LessSafeKey::new(key.expect("the cipher takes 256 bits"))
 }
@@ -123,22 +129,25 @@ mod tests {
     #[test]
     fn a_cookie_opens_at_every_node_of_its_cluster_for_ten_minutes() {
         let cluster = |byte| ClusterSecret::from_bytes([byte; 32]);
-        let begun = SignIn::begin([7; 32], "https://files.example.org/oidc/callback".to_owned(), 1000);
-        let come = SignIn { came: Came::Code("c".repeat(LONGEST_CODE)), ..begun.clone() };
+        let begun = SignInCookie::begin([7; 32], "https://files.example.org/oidc/callback".to_owned(), 1000);
+        let returned = SignInCookie { came: ProviderCallback::Code("c".repeat(MAX_CODE_BYTES)), ..begun.clone() };
         let mut refused = begun.clone();
-        refused.refuse(Some("\\".repeat(LONGEST_CODE / 2)));
-        for sign_in in [&begun, &come, &refused] {
+        refused.refuse(Some("\\".repeat(MAX_CODE_BYTES / 2)));
+        for sign_in in [&begun, &returned, &refused] {
             let cookie = sign_in.seal(&cluster(1), [9; SEAL_BYTES]);
             assert!(cookie.len() < 3500, "{}", cookie.len());
-            assert_eq!(SignIn::open(&cluster(1), &cookie, 1000).as_ref(), Some(sign_in));
-            assert_eq!(SignIn::open(&cluster(1), &cookie, 1000 + LIFETIME_MS), None);
-            assert_eq!(SignIn::open(&cluster(2), &cookie, 1000), None);
-            assert_eq!(SignIn::open(&cluster(1), &cookie[..30], 1000), None);
-            assert_eq!(SignIn::open(&cluster(1), &cookie.replace('C', "D"), 1000).is_some(), !cookie.contains('C'));
+            assert_eq!(SignInCookie::open(&cluster(1), &cookie, 1000).as_ref(), Some(sign_in));
+            assert_eq!(SignInCookie::open(&cluster(1), &cookie, 1000 + LIFETIME_MS), None);
+            assert_eq!(SignInCookie::open(&cluster(2), &cookie, 1000), None);
+            assert_eq!(SignInCookie::open(&cluster(1), &cookie[..30], 1000), None);
+            assert_eq!(
+                SignInCookie::open(&cluster(1), &cookie.replace('C', "D"), 1000).is_some(),
+                !cookie.contains('C')
+            );
         }
         // The state, nonce and verifier are independent of each other.
-        let told = [begun.state(&cluster(1)), begun.nonce(&cluster(1)), begun.verifier(&cluster(1))];
-        assert!(told[0] != told[1] && told[1] != told[2] && told.iter().all(|text| text.len() == 43));
-        assert_eq!(begun.state(&cluster(1)), come.state(&cluster(1)));
+        let values = [begun.state(&cluster(1)), begun.nonce(&cluster(1)), begun.verifier(&cluster(1))];
+        assert!(values[0] != values[1] && values[1] != values[2] && values.iter().all(|text| text.len() == 43));
+        assert_eq!(begun.state(&cluster(1)), returned.state(&cluster(1)));
     }
 }

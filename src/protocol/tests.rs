@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::join::{JoinAnswer, JoinRequest, SignedToken};
+use super::join::{JoinRequest, JoinResponse, SignedJoinToken};
 use super::secret::ClusterSecret;
 use super::{accounts, admin, api, blob, groups, health, inventory, keys, problem, properties, registration, restore};
 use super::{retention, setup, sharing, uploads, versions};
@@ -29,81 +29,81 @@ macro_rules! readers {
 /// The bodies of requests, by their names in `docs/openapi.json`.
 const BODIES: &[(&str, Reader)] = readers! {
     "AccessRequest": api::AccessRequest,
-    "AddMember": admin::AddMember,
-    "AddUser": accounts::AddUser,
-    "AdminReset": accounts::AdminReset,
-    "AnswerShare": sharing::AnswerShare,
-    "BeginParts": uploads::BeginParts,
-    "BreakLock": api::BreakLock,
-    "BucketName": crate::buckets::BucketName,
-    "ChangePassword": accounts::ChangePassword,
-    "DryRun": crate::buckets::DryRun,
-    "PublicAccessBlock": crate::buckets::PublicAccessBlock,
-    "SetBucket": crate::buckets::SetBucket,
-    "CompleteParts": uploads::CompleteParts,
-    "Copy": versions::Copy,
-    "Delete": api::Delete,
-    "Drain": admin::Drain,
-    "WriteOff": crate::lost::WriteOff,
-    "EmptyTrash": versions::EmptyTrash,
-    "EndSessions": accounts::EndSessions,
-    "Finish": uploads::Finish,
-    "GroupName": groups::GroupName,
-    "Hold": admin::Hold,
-    "IssuerToken": accounts::IssuerToken,
-    "JoinTokenAsked": admin::JoinTokenAsked,
-    "LeaveShare": accounts::LeaveShare,
-    "Lock": api::Lock,
-    "LogIn": accounts::LogIn,
-    "MakeInvite": accounts::MakeInvite,
+    "AddMember": admin::AddMemberRequest,
+    "AddUser": accounts::AddUserRequest,
+    "AdminReset": accounts::AdminResetRequest,
+    "AnswerShare": sharing::ShareDecisionRequest,
+    "BeginParts": uploads::BeginPartsRequest,
+    "BreakLock": api::BreakLockRequest,
+    "BucketName": crate::buckets::BucketNameRequest,
+    "ChangePassword": accounts::ChangePasswordRequest,
+    "DryRun": crate::buckets::LifecycleDryRunRequest,
+    "PublicAccessBlock": crate::buckets::PublicAccessBlockConfig,
+    "SetBucket": crate::buckets::SetBucketRequest,
+    "CompleteParts": uploads::CompletePartsRequest,
+    "Copy": versions::CopyFileRequest,
+    "Delete": api::DeleteRequest,
+    "Drain": admin::DrainRequest,
+    "WriteOff": crate::lost::WriteOffRequest,
+    "EmptyTrash": versions::EmptyTrashRequest,
+    "EndSessions": accounts::EndSessionsRequest,
+    "Finish": uploads::FinishUploadRequest,
+    "GroupName": groups::GroupNameRequest,
+    "Hold": admin::HoldRequest,
+    "IssuerToken": accounts::OidcTokenRequest,
+    "JoinTokenAsked": admin::JoinTokenRequest,
+    "LeaveShare": accounts::LeaveShareRequest,
+    "Lock": api::LockRequest,
+    "LogIn": accounts::LoginRequest,
+    "MakeInvite": accounts::CreateInviteRequest,
     "MakeKey": keys::KeyRequest,
-    "MakeUploadLink": crate::links::MakeUploadLink,
-    "Mkdir": api::Mkdir,
-    "Move": api::Move,
+    "MakeUploadLink": crate::links::CreateUploadLinkRequest,
+    "Mkdir": api::MkdirRequest,
+    "Move": api::MoveRequest,
     "PolicyChange": admin::PolicyChange,
-    "Quota": versions::Quota,
-    "Rebalance": admin::Rebalance,
-    "Release": admin::Release,
-    "Remove": admin::Remove,
-    "RemoveGroupMember": groups::RemoveGroupMember,
-    "RemoveMember": admin::RemoveMember,
-    "RemoveUser": accounts::RemoveUser,
-    "Renew": api::Renew,
-    "ResetUser": accounts::ResetUser,
-    "Restart": admin::Restart,
-    "RestoreContents": restore::Contents,
-    "RestoreDone": restore::Done,
-    "RestoreRows": restore::Rows,
-    "RestoreTrashed": versions::RestoreTrashed,
-    "RestoreVersion": versions::RestoreVersion,
-    "RevokeInvite": accounts::RevokeInvite,
+    "Quota": versions::SetQuotaRequest,
+    "Rebalance": admin::RebalanceRequest,
+    "Release": admin::ReleaseHoldRequest,
+    "Remove": admin::RemoveServerRequest,
+    "RemoveGroupMember": groups::RemoveGroupMemberRequest,
+    "RemoveMember": admin::RemoveMemberRequest,
+    "RemoveUser": accounts::RemoveUserRequest,
+    "Renew": api::RenewLockRequest,
+    "ResetUser": accounts::ResetUserRequest,
+    "Restart": admin::RestartRequest,
+    "RestoreContents": restore::ContentIdList,
+    "RestoreDone": restore::RestoreDoneRequest,
+    "RestoreRows": restore::RestoreRowsRequest,
+    "RestoreTrashed": versions::RestoreTrashedRequest,
+    "RestoreVersion": versions::RestoreVersionRequest,
+    "RevokeInvite": accounts::RevokeInviteRequest,
     "SafeModeChange": crate::safe_mode::SafeModeChange,
-    "Scrub": admin::Scrub,
-    "SetAccount": accounts::SetAccount,
-    "SetAddress": admin::SetAddress,
-    "SetGroupMember": groups::SetGroupMember,
-    "SetProperties": properties::SetProperties,
-    "SetRetention": retention::SetRetention,
-    "SetUser": accounts::SetUser,
-    "Share": sharing::Share,
-    "Signup": accounts::Signup,
-    "TicketFor": versions::TicketFor,
-    "Transfer": admin::Transfer,
-    "Unlock": api::Unlock,
-    "Unshare": sharing::Unshare,
-    "CloseDraft": crate::fs::CloseDraft,
-    "CreateInode": crate::fs::Create,
-    "EndLease": crate::fs::EndLease,
-    "OpenDraft": crate::fs::OpenDraft,
-    "RangeLock": crate::fs::RangeLock,
-    "Rename": crate::fs::Rename,
-    "RenewLease": crate::fs::RenewLease,
-    "SetInode": crate::fs::SetInode,
-    "Unlink": crate::fs::Unlink,
+    "Scrub": admin::ScrubRequest,
+    "SetAccount": accounts::SetAccountRequest,
+    "SetAddress": admin::SetAddressRequest,
+    "SetGroupMember": groups::SetGroupMemberRequest,
+    "SetProperties": properties::SetPropertiesRequest,
+    "SetRetention": retention::SetRetentionRequest,
+    "SetUser": accounts::SetUserRequest,
+    "Share": sharing::ShareRequest,
+    "Signup": accounts::SignupRequest,
+    "TicketFor": versions::TicketRequest,
+    "Transfer": admin::TransferLeadershipRequest,
+    "Unlock": api::UnlockRequest,
+    "Unshare": sharing::UnshareRequest,
+    "CloseDraft": crate::fs::CloseDraftRequest,
+    "CreateInode": crate::fs::CreateInodeRequest,
+    "EndLease": crate::fs::EndLeaseRequest,
+    "OpenDraft": crate::fs::OpenDraftRequest,
+    "RangeLock": crate::fs::RangeLockInfo,
+    "Rename": crate::fs::RenameRequest,
+    "RenewLease": crate::fs::RenewLeaseRequest,
+    "SetInode": crate::fs::SetInodeRequest,
+    "Unlink": crate::fs::UnlinkRequest,
 };
 
 #[test]
-fn bodies_of_requests_that_are_bent() {
+fn fuzz_request_bodies() {
     let described: Value = serde_json::from_str(include_str!("../../docs/openapi.json")).expect("it is JSON");
     let calls = described["paths"].as_object().expect("paths").values().filter_map(Value::as_object);
     let mut examples = Vec::new();
@@ -141,45 +141,48 @@ fn messages() -> Vec<(String, Reader)> {
         ),
         (
             format!(r#"{{{of},"heartbeat_ms":9,"directory":["https://a:1"],"servers":[{server}],"now_ms":5}}"#),
-            read::<registration::RegisterAnswer>,
+            read::<registration::RegisterResponse>,
         ),
         (format!(r#"{{"uuid":"{UUID}","server_id":1,"epoch":2,{beat}}}"#), read::<registration::HeartbeatRequest>),
         (
             format!(r#"{{"known":true,"epoch":2,"state":"up","directory":[],"servers":[{server}],"now_ms":5}}"#),
-            read::<registration::HeartbeatAnswer>,
+            read::<registration::HeartbeatResponse>,
         ),
         (
             format!(r#"{{"server_id":1,"epoch":2,"after":"{UUID}","now_wall_ms":5,"items":[{item}]}}"#),
             read::<inventory::InventoryReport>,
         ),
-        (format!(r#"{{"orphans":1,"owed":2,"next":"{UUID}"}}"#), read::<inventory::InventoryAnswer>),
+        (format!(r#"{{"orphans":1,"owed":2,"next":"{UUID}"}}"#), read::<inventory::InventoryResponse>),
         (format!(r#"{{"server_id":1,"epoch":2,"copies":3,"sum":"{UUID}"}}"#), read::<inventory::InventorySum>),
-        (format!(r#"{{{of},"copy_id":"{UUID}","size":3,"sha256":"{digest}"}}"#), read::<blob::Receipt>),
+        (format!(r#"{{{of},"copy_id":"{UUID}","size":3,"sha256":"{digest}"}}"#), read::<blob::BlobReceipt>),
         (format!(r#"{{{of},"items":[{item}],"next":"{UUID}"}}"#), read::<blob::InventoryPage>),
         (
             format!(
                 r#"{{"source_server_id":1,"source_capability":"AA","copy_id":"{UUID}","size":3,"sha256":"{digest}","replaces":["{UUID}"]}}"#
             ),
-            read::<blob::CopyRequest>,
+            read::<blob::CopyBlobRequest>,
         ),
-        (format!(r#"{{"status":"ok","url":"https://a:1",{of}}}"#), read::<health::Health>),
+        (format!(r#"{{"status":"ok","url":"https://a:1",{of}}}"#), read::<health::FileServerHealth>),
         (format!(r#"{{"uuid":"{UUID}","key":"{digest}"}}"#), read::<JoinRequest>),
         (
             format!(r#"{{"certificate":"AA","authorities":["{digest}"],"capabilities":"{digest}","now_ms":5}}"#),
-            read::<JoinAnswer>,
+            read::<JoinResponse>,
         ),
         (
             r#"{"type":"about:blank","title":"a","status":400,"detail":"b","code":"invalid_path","request_id":"c"}"#
                 .to_owned(),
             read::<problem::Problem>,
         ),
-        (r#"{"files":[],"next_cursor":"a"}"#.to_owned(), read::<api::Listing>),
-        (r#"{"lock_token":"7.00","fence":7,"expires_at":"2026-01-01T00:00:00.000Z"}"#.to_owned(), read::<api::Locked>),
+        (r#"{"files":[],"next_cursor":"a"}"#.to_owned(), read::<api::EntryList>),
+        (
+            r#"{"lock_token":"7.00","fence":7,"expires_at":"2026-01-01T00:00:00.000Z"}"#.to_owned(),
+            read::<api::LockResponse>,
+        ),
     ]
 }
 
 #[test]
-fn messages_that_are_bent() {
+fn fuzz_messages() {
     let messages = messages();
     let texts: Vec<&str> = messages.iter().map(|(text, _)| text.as_str()).collect();
     for (text, reader) in &messages {
@@ -193,7 +196,7 @@ fn messages_that_are_bent() {
 }
 
 #[test]
-fn texts_that_are_bent() {
+fn fuzz_texts() {
     let secret = ClusterSecret::from_bytes([7; 32]);
     let token = super::join::JoinToken {
         authority: ringmaster_types::PublicKey([3; 32]),
@@ -204,7 +207,7 @@ fn texts_that_are_bent() {
     let (signed, code) = (token.sign(&secret), setup::SetupCode::of(&secret).to_string());
     let valid = [signed.as_str(), &code, UUID, "2026-01-01T00:00:00.123Z", "/a/b c/d\u{e9}", &"2a".repeat(32)];
     try_text(&valid, |text| {
-        if let Ok(signed) = text.parse::<SignedToken>() {
+        if let Ok(signed) = text.parse::<SignedJoinToken>() {
             signed.read().expect("it was read before");
             let is_same = signed.as_str() == token.sign(&secret).as_str();
             assert_eq!(signed.verify(std::slice::from_ref(&secret), 0).is_ok(), is_same);
@@ -219,7 +222,7 @@ fn texts_that_are_bent() {
             assert_eq!(digest.to_string(), text);
         }
         if let Some(at) = api::parse_time(text) {
-            assert_eq!(api::parse_time(&api::time(at)), Some(at));
+            assert_eq!(api::parse_time(&api::format_time(at)), Some(at));
         }
         if let Ok(path) = FilePath::parse(text) {
             assert_eq!(FilePath::parse(&path.to_string()), Ok(path));

@@ -12,14 +12,14 @@
 //!
 //! Its text is base64url (no padding) of
 //!
-//! | bytes | holds |
+//! | bytes | field |
 //! |---|---|
-//! | 1 | layout, 2 |
+//! | 1 | format version, 2 |
 //! | 8 | user id, big-endian |
-//! | 16 | what the session is called that it was made from |
-//! | 8 | when the user's session ends, milliseconds since the Unix epoch, big-endian |
-//! | 8 | when the ticket ends, likewise |
-//! | 32 | HMAC-SHA-256 of all of these and of the scope |
+//! | 16 | id of the session that issued the ticket |
+//! | 8 | session expiry, milliseconds since the Unix epoch, big-endian |
+//! | 8 | ticket expiry, in the same encoding |
+//! | 32 | HMAC-SHA-256 of the preceding fields and the scope |
 //!
 //! The MAC covers the query as its decoded pairs, in the order sent, and not as raw text: an HTTP client may re-encode
 //! the `Location` (`%7E` as `~`), and the leader acts on the decoded pairs. Header values are covered verbatim, and are
@@ -42,10 +42,10 @@ pub const CLOCK_TOLERANCE_MS: u64 = 5 * 60 * 1000;
 pub const PARAMETER: &str = "ticket";
 
 const LABEL: &str = "ticket";
-const LAYOUT: u8 = 2;
-const MARK: usize = 16;
-const CLEAR: usize = 1 + 8 + MARK + 2 * 8;
-const LENGTH: usize = CLEAR + 32;
+const FORMAT_VERSION: u8 = 2;
+const SESSION_ID_BYTES: usize = 16;
+const PAYLOAD_BYTES: usize = 1 + 8 + SESSION_ID_BYTES + 2 * 8;
+const LENGTH: usize = PAYLOAD_BYTES + 32;
 
 /// The request for which a ticket is valid. Header values are as sent, one item per header line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub struct TicketScope<'a> {
 pub struct TicketHolder {
     pub user_id: UserId,
     /// The id of the issuing session. The node that accepts the ticket checks that the session is still valid.
-    pub session: [u8; MARK],
+    pub session: [u8; SESSION_ID_BYTES],
     /// When that session expires, in milliseconds since the Unix epoch. The ticket does not outlive it.
     pub session_ends_ms: u64,
 }
@@ -103,12 +103,12 @@ impl Ticket {
         scope: &TicketScope<'_>,
         now_ms: u64,
     ) -> Result<Self, TicketError> {
-        let ends = now_ms.saturating_add(scope.lifetime_ms()?).min(holder.session_ends_ms);
+        let expires_ms = now_ms.saturating_add(scope.lifetime_ms()?).min(holder.session_ends_ms);
         let mut bytes = Vec::with_capacity(LENGTH);
-        bytes.push(LAYOUT);
+        bytes.push(FORMAT_VERSION);
         bytes.extend_from_slice(&holder.user_id.0.to_be_bytes());
         bytes.extend_from_slice(&holder.session);
-        for number in [holder.session_ends_ms, ends] {
+        for number in [holder.session_ends_ms, expires_ms] {
             bytes.extend_from_slice(&number.to_be_bytes());
         }
         let mac = scope.with_parts(&bytes, |parts| secret.mac(LABEL, parts));
@@ -131,18 +131,20 @@ impl Ticket {
             return Err(TicketError::Malformed);
         }
         let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| TicketError::Malformed)?;
-        if bytes.len() != LENGTH || bytes[0] != LAYOUT {
+        if bytes.len() != LENGTH || bytes[0] != FORMAT_VERSION {
             return Err(TicketError::Malformed);
         }
-        let (clear, mac) = bytes.split_at(CLEAR);
-        if !scope.with_parts(clear, |parts| secret.verify(LABEL, parts, mac)) {
+        let (payload, mac) = bytes.split_at(PAYLOAD_BYTES);
+        if !scope.with_parts(payload, |parts| secret.verify(LABEL, parts, mac)) {
             return Err(TicketError::Mismatch);
         }
-        let number = |at: usize| u64::from_be_bytes(clear[at..at + 8].try_into().expect("eight bytes were sliced out"));
-        let (user_id, session_ends_ms, ends) = (UserId(number(1)), number(9 + MARK), number(17 + MARK));
-        let session = clear[9..9 + MARK].try_into().expect("as many bytes were sliced out");
+        let number =
+            |at: usize| u64::from_be_bytes(payload[at..at + 8].try_into().expect("eight bytes were sliced out"));
+        let (user_id, session_ends_ms, expires_ms) =
+            (UserId(number(1)), number(9 + SESSION_ID_BYTES), number(17 + SESSION_ID_BYTES));
+        let session = payload[9..9 + SESSION_ID_BYTES].try_into().expect("as many bytes were sliced out");
         let latest = now_ms.saturating_add(lifetime_ms).saturating_add(CLOCK_TOLERANCE_MS);
-        if now_ms >= ends.min(session_ends_ms).saturating_add(CLOCK_TOLERANCE_MS) || ends > latest {
+        if now_ms >= expires_ms.min(session_ends_ms).saturating_add(CLOCK_TOLERANCE_MS) || expires_ms > latest {
             return Err(TicketError::Expired);
         }
         Ok(TicketHolder { user_id, session, session_ends_ms })
@@ -197,7 +199,7 @@ impl<'a> TicketScope<'a> {
 
     /// Calls `run` with the inputs of the MAC. Each list is prefixed with its length, so that a value cannot move from
     /// one list into the next.
-    fn with_parts<T>(&self, clear: &[u8], run: impl FnOnce(&[&[u8]]) -> T) -> T {
+    fn with_parts<T>(&self, payload: &[u8], run: impl FnOnce(&[&[u8]]) -> T) -> T {
         let pairs: Vec<_> =
             url::form_urlencoded::parse(self.query.as_bytes()).filter(|(name, _)| name != PARAMETER).collect();
         let pairs: Vec<&[u8]> = pairs.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]).collect();
@@ -206,7 +208,7 @@ impl<'a> TicketScope<'a> {
 
         let lists = [&pairs, &self.idempotency_key, &self.lock_token, &self.if_match, &self.if_none_match];
         let counts = lists.map(|list| (list.len() as u64).to_be_bytes());
-        let mut parts: Vec<&[u8]> = vec![clear, self.method.as_bytes(), self.path.as_bytes(), length];
+        let mut parts: Vec<&[u8]> = vec![payload, self.method.as_bytes(), self.path.as_bytes(), length];
         for (list, count) in lists.into_iter().zip(&counts) {
             parts.push(count);
             parts.extend_from_slice(list);

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::api::{FileName, ReplicaInfo};
+use super::api::{FileSelector, ReplicaInfo};
 
 /// The supported version of tus.
 pub const VERSION: &str = "1.0.0";
@@ -22,13 +22,13 @@ pub const OFFSET_OCTETS: &str = "application/offset+octet-stream";
 pub const FILE_ID: &str = "ringmaster-file-id";
 /// In the response to `HEAD`: the node accepts extents of up to this size with [`HASH_STATE`].
 pub const EXTENT_BYTES: &str = "ringmaster-extent-bytes";
-/// In a `PATCH` that may arrive before the upload has reached its offset: the intermediate hash value of SHA-256 at that offset,
-/// as 64 hexadecimal digits.
+/// In a `PATCH` that may arrive before the upload has reached its offset: the intermediate hash value of SHA-256 at
+/// that offset, as 64 hexadecimal digits.
 pub const HASH_STATE: &str = "ringmaster-hash-state";
 
 /// The query of `POST /uploads`: the upload's destination. Omitted fields may be sent in `Upload-Metadata`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
+pub struct UploadTargetQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,9 +40,9 @@ pub struct Target {
     pub update: bool,
 }
 
-impl Target {
-    pub fn file(&self) -> FileName {
-        FileName { file_id: self.file_id, path: self.path.clone(), owner: self.owner.clone() }
+impl UploadTargetQuery {
+    pub fn file(&self) -> FileSelector {
+        FileSelector { file_id: self.file_id, path: self.path.clone(), owner: self.owner.clone() }
     }
 }
 
@@ -74,7 +74,7 @@ pub struct UploadInfo {
 
 /// `GET /uploads`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Uploads {
+pub struct UploadList {
     pub uploads: Vec<UploadInfo>,
     pub next_cursor: Option<String>,
 }
@@ -83,7 +83,7 @@ pub struct Uploads {
 /// one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Finish {
+pub struct FinishUploadRequest {
     pub upload_id: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
@@ -100,7 +100,7 @@ pub struct Finish {
 /// `POST /uploads/parts`: begins a multipart upload. The destination is given as for `POST /uploads`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct BeginParts {
+pub struct BeginPartsRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -117,7 +117,7 @@ pub struct BeginParts {
 
 /// An unfinished multipart upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartsInfo {
+pub struct MultipartUploadInfo {
     pub upload_id: String,
     /// The number of parts that have not been assembled yet.
     pub parts: u64,
@@ -146,8 +146,8 @@ pub struct PartInfo {
 
 /// `GET /uploads/parts/{upload_id}`: a page of parts, sorted by number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartsPage {
-    pub upload: PartsInfo,
+pub struct PartListResponse {
+    pub upload: MultipartUploadInfo,
     pub parts: Vec<PartInfo>,
     pub next_cursor: Option<String>,
 }
@@ -155,7 +155,7 @@ pub struct PartsPage {
 /// A part in a completion request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct NamedPart {
+pub struct PartReference {
     pub part: u32,
     /// The digest from the response to the part's upload.
     pub sha256: String,
@@ -165,9 +165,9 @@ pub struct NamedPart {
 /// the original one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CompleteParts {
+pub struct CompletePartsRequest {
     #[serde(default)]
-    pub parts: Vec<NamedPart>,
+    pub parts: Vec<PartReference>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -191,7 +191,7 @@ pub struct ExtentInfo {
 
 /// `GET /extents`, in the order of the file's bytes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Extents {
+pub struct ExtentList {
     pub extents: Vec<ExtentInfo>,
     pub next_cursor: Option<String>,
 }

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::api::{FileName, Kind};
+use super::api::{EntryKindName, FileSelector};
 
 /// The query of `GET /read`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReadName {
+pub struct ReadFileQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -23,7 +23,7 @@ pub struct ReadName {
 
 /// The query of `GET /zip`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ZipName {
+pub struct ZipQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,7 +40,7 @@ pub struct ZipName {
 
 /// The body of `POST /ticket`: requests a URL that reads a file or directory without a login token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TicketFor {
+pub struct TicketRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,16 +84,16 @@ pub struct VersionInfo {
 
 /// A page of versions, newest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Versions {
+pub struct VersionList {
     pub versions: Vec<VersionInfo>,
     pub next_cursor: Option<String>,
 }
 
 /// `POST /versions/restore`: an old version becomes the next one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct RestoreVersion {
+pub struct RestoreVersionRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     pub version: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_token: Option<String>,
@@ -105,7 +105,7 @@ pub struct TrashEntry {
     pub file_id: u64,
     /// The path from which the entry was deleted.
     pub path: String,
-    pub kind: Kind,
+    pub kind: EntryKindName,
     /// Null for a directory.
     pub size: Option<u64>,
     /// A username.
@@ -116,7 +116,7 @@ pub struct TrashEntry {
 
 /// A page of the trash, in order of deletion, oldest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Trash {
+pub struct TrashList {
     pub entries: Vec<TrashEntry>,
     pub next_cursor: Option<String>,
 }
@@ -125,7 +125,7 @@ pub struct Trash {
 /// change the meaning.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RestoreTrashed {
+pub struct RestoreTrashedRequest {
     pub file_id: u64,
     /// The destination; the original path by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -135,13 +135,13 @@ pub struct RestoreTrashed {
 /// `POST /trash/empty`: one entry, or all.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct EmptyTrash {
+pub struct EmptyTrashRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Emptied {
+pub struct EmptyTrashResponse {
     /// The number of entries that were permanently deleted, each with its subtree.
     pub removed: u64,
     /// More entries remain: one call removes at most 100.
@@ -150,9 +150,9 @@ pub struct Emptied {
 
 /// `POST /copy`: a new file with the content of another. No byte is moved.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Copy {
+pub struct CopyFileRequest {
     #[serde(flatten)]
-    pub file: FileName,
+    pub file: FileSelector,
     pub to: String,
     /// The owner of the destination tree; the caller by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -164,7 +164,7 @@ pub struct Copy {
 
 /// A user's usage, including old versions and the trash, and quota. A limit of 0 means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Usage {
+pub struct UsageInfo {
     pub bytes: u64,
     pub files: u64,
     pub max_bytes: u64,
@@ -178,7 +178,7 @@ pub struct UserInfo {
     pub username: String,
     pub admin: bool,
     pub created_at: String,
-    pub usage: Usage,
+    pub usage: UsageInfo,
     /// The user's own limit; null if the policy's applies.
     pub max_bytes: Option<u64>,
     pub max_files: Option<u64>,
@@ -191,7 +191,7 @@ pub struct UserInfo {
 
 /// A page of users, in order of signup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Users {
+pub struct UserList {
     pub users: Vec<UserInfo>,
     pub next_cursor: Option<String>,
 }
@@ -199,7 +199,7 @@ pub struct Users {
 /// `POST /admin/quota`: sets both limits of a user. The response describes the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quota {
+pub struct SetQuotaRequest {
     pub username: String,
     /// 0 means unlimited. If omitted, the policy's limit applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -33,23 +33,23 @@ const MEMTABLE_FILTER: f64 = 0.02;
 /// A file of a queue-like table is compacted if this many consecutive rows contain `DELETIONS_TRIGGER` deletions. A
 /// scan for the first row then spends an estimated 0.1 ms at most on skipping.
 const DELETIONS_WINDOW: usize = 1024;
-const DELETIONS: usize = 512;
+const DELETIONS_TRIGGER: usize = 512;
 /// A file of a queue-like table is also compacted if this fraction of all its rows are deletions.
 const DELETIONS_RATIO: f64 = 0.5;
 
 /// Creates the RocksDB options for stores that share one block cache.
 #[derive(Clone)]
-pub struct Shared {
+pub struct RocksOptionsFactory {
     cache: Cache,
 }
 
-impl Default for Shared {
+impl Default for RocksOptionsFactory {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Shared {
+impl RocksOptionsFactory {
     /// Uses a cache of the default size.
     pub fn new() -> Self {
         Self::with_cache(DEFAULT_CACHE_BYTES)
@@ -117,7 +117,7 @@ impl Shared {
     /// every scan would otherwise have to skip them.
     pub fn queue(&self, write_buffer: usize) -> Options {
         let mut options = self.column_family(write_buffer);
-        options.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS, DELETIONS_RATIO);
+        options.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS_TRIGGER, DELETIONS_RATIO);
         options
     }
 }
@@ -148,7 +148,7 @@ pub fn background_errors(db: &rocksdb::DB) -> u64 {
 
 /// A database's pending flushes and compactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Backlog {
+pub struct RocksBacklog {
     /// Bytes in memory that are not in its files yet.
     pub memory: u64,
     /// The estimated bytes that compactions still have to process.
@@ -158,8 +158,8 @@ pub struct Backlog {
 }
 
 /// Returns the total backlog of these column families.
-pub fn backlog<'a>(db: &rocksdb::DB, families: impl Iterator<Item = &'a str>) -> Backlog {
-    let mut backlog = Backlog::default();
+pub fn backlog<'a>(db: &rocksdb::DB, families: impl Iterator<Item = &'a str>) -> RocksBacklog {
+    let mut backlog = RocksBacklog::default();
     for family in families.filter_map(|name| db.cf_handle(name)) {
         let read = |property| db.property_int_value_cf(family, property).ok().flatten().unwrap_or(0);
         backlog.memory += read(properties::CUR_SIZE_ALL_MEM_TABLES);
@@ -177,20 +177,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_state_has_4096_files_open_where_it_may() {
+    fn state_gets_half_the_descriptors_within_bounds() {
         assert_eq!(state_open_files(1024), 512);
         assert_eq!(state_open_files(64), 256);
         assert_eq!(state_open_files(1 << 20), 4096);
     }
 
     /// The average number of bytes that a get reads with a cold cache.
-    fn bytes_of_a_get(shared: &Shared, options: Options) -> u64 {
+    fn bytes_per_get(rocks: &RocksOptionsFactory, options: Options) -> u64 {
         const ROWS: u64 = 200_000;
         const GETS: u64 = 200;
         let spread = |number: u64| number.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let dir = tempfile::tempdir().unwrap();
         let families = [ColumnFamilyDescriptor::new("default", options)];
-        let mut counted = shared.state(64 << 20, 1024);
+        let mut counted = rocks.state(64 << 20, 1024);
         counted.enable_statistics();
         let db = DB::open_cf_descriptors(&counted, dir.path(), families).unwrap();
         for row in 0..ROWS {
@@ -214,16 +214,16 @@ mod tests {
 
     /// The tiny cache models the share of one file of a few megabytes among a thousand.
     #[test]
-    fn with_more_files_than_the_cache_has_room_for_a_get_reads_a_few_small_blocks() {
-        let shared = Shared::with_cache(64 << 10);
-        let partitioned = bytes_of_a_get(&shared, shared.column_family(64 << 20));
+    fn uncached_get_reads_only_a_few_small_blocks() {
+        let rocks = RocksOptionsFactory::with_cache(64 << 10);
+        let partitioned = bytes_per_get(&rocks, rocks.column_family(64 << 20));
         let mut whole = BlockBasedOptions::default();
-        whole.set_block_cache(&shared.cache);
+        whole.set_block_cache(&rocks.cache);
         whole.set_bloom_filter(10.0, false);
         whole.set_cache_index_and_filter_blocks(true);
         let mut options = Options::default();
         options.set_block_based_table_factory(&whole);
-        let whole = bytes_of_a_get(&shared, options);
+        let whole = bytes_per_get(&rocks, options);
         assert!(partitioned <= 20_000, "{partitioned}");
         assert!(whole > 100_000, "this is what it would be: {whole}");
     }

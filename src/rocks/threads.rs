@@ -12,8 +12,8 @@ const COMPACTIONS: i32 = BACKGROUND_JOBS - FLUSHES;
 /// The number of [`BackgroundThreads`] now, and the highest so far. The pools never shrink.
 static HOLDERS: Mutex<(i32, i32)> = Mutex::new((0, 0));
 
-/// One more thread of each kind for a database on a disk of its own. Otherwise one disk that hangs during a flush would stop
-/// the flushes, and soon the writes, of all other databases.
+/// One more thread of each kind for a database on a disk of its own. Otherwise one disk that hangs during a flush would
+/// stop the flushes, and soon the writes, of all other databases.
 #[derive(Debug)]
 pub struct BackgroundThreads(());
 
@@ -22,12 +22,12 @@ impl BackgroundThreads {
     /// When RocksDB has no environment.
     pub fn add() -> Result<Self, rocksdb::Error> {
         let mut env = Env::new()?;
-        let (now, most) = &mut *HOLDERS.lock();
-        *now += 1;
-        if *now > *most {
-            *most = *now;
-            env.set_high_priority_background_threads(FLUSHES + *most);
-            env.set_low_priority_background_threads(COMPACTIONS + *most);
+        let (current, peak) = &mut *HOLDERS.lock();
+        *current += 1;
+        if *current > *peak {
+            *peak = *current;
+            env.set_high_priority_background_threads(FLUSHES + *peak);
+            env.set_low_priority_background_threads(COMPACTIONS + *peak);
         }
         Ok(Self(()))
     }

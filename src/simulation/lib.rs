@@ -1,8 +1,8 @@
 //! Runs a whole cluster and its clients on one thread, in simulated time, from a seed.
 //!
-//! Directory nodes and file servers run their production code. Only clocks, randomness, the network, the disk and RocksDB
-//! are replaced, through `ringmaster_platform::host`. Nothing here may use real time, real randomness or threads, except
-//! the runner. `docs/develop/simulation.md` describes the design. Start with `run`.
+//! Directory nodes and file servers run their production code. Only clocks, randomness, the network, the disk and
+//! RocksDB are replaced, through `ringmaster_platform::host`. Nothing here may use real time, real randomness or
+//! threads, except the runner. `docs/develop/simulation.md` describes the design. Start with `run`.
 //!
 //! | module | responsibility |
 //! |---|---|

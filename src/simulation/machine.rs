@@ -15,12 +15,12 @@ use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::drives::chassis_address;
-use self::drives::{Bay, Part};
-use crate::disk::{Disk, MountTable};
-use crate::network::{Endpoint, Network};
+use self::drives::{DriveBay, DriveRuntime};
+use crate::disk::{MountTable, SimDisk};
+use crate::network::{SimEndpoint, SimNetwork};
 use crate::world;
 use ringmaster_platform::clock::Clock;
-use ringmaster_platform::host::{self, Host};
+use ringmaster_platform::host::{self, SimulatedHost};
 use ringmaster_platform::{fs, network, task};
 
 /// The true wall-clock time at which every run begins: 2027-01-15.
@@ -28,35 +28,35 @@ pub(crate) const START_MS: u64 = 1_800_000_000_000;
 
 /// How long blocking work takes on a machine.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Latency {
+pub(crate) struct BlockingLatency {
     /// The fraction of the work that is delayed at all.
     pub fraction: f64,
-    pub most_ms: u64,
+    pub max_ms: u64,
 }
 
-pub(crate) struct Machine {
+pub(crate) struct SimMachine {
     pub name: String,
     pub address: IpAddr,
-    pub disk: Disk,
-    network: Network,
+    pub disk: SimDisk,
+    network: SimNetwork,
     clock: Arc<MachineClock>,
-    latency: Mutex<Latency>,
+    latency: Mutex<BlockingLatency>,
     boots: AtomicU64,
-    process: Mutex<Option<Arc<Process>>>,
+    process: Mutex<Option<Arc<SimProcess>>>,
     /// Its further disks; see [`drives`].
-    drives: Mutex<Vec<Arc<Machine>>>,
+    drives: Mutex<Vec<Arc<SimMachine>>>,
     /// Set if this is a drive of another machine.
-    bay: Option<Bay>,
+    bay: Option<DriveBay>,
 }
 
-impl Machine {
-    pub(crate) fn new(name: String, address: IpAddr, network: &Network, random: Rng) -> Arc<Self> {
+impl SimMachine {
+    pub(crate) fn new(name: String, address: IpAddr, network: &SimNetwork, random: Rng) -> Arc<Self> {
         Arc::new(Self::unshared(name, address, network, random))
     }
 
-    fn unshared(name: String, address: IpAddr, network: &Network, mut random: Rng) -> Self {
+    fn unshared(name: String, address: IpAddr, network: &SimNetwork, mut random: Rng) -> Self {
         Self {
-            disk: Disk::new(&name, random.fork()),
+            disk: SimDisk::new(&name, random.fork()),
             name,
             address,
             network: network.clone(),
@@ -70,14 +70,14 @@ impl Machine {
     }
 
     /// Starts a process that has no tasks yet. The previous one is killed.
-    pub(crate) fn launch(self: &Arc<Self>) -> Arc<Process> {
+    pub(crate) fn launch(self: &Arc<Self>) -> Arc<SimProcess> {
         self.kill();
-        let mount = |disk: &Disk| {
+        let mount = |disk: &SimDisk| {
             let machine = Arc::downgrade(self);
             disk.mount(Box::new(move || machine.upgrade().iter().for_each(|machine| machine.cut_power())))
         };
         let others = self.drives().iter().map(|drive| (drive.mounted("/"), mount(&drive.disk))).collect();
-        let process = Arc::new(Process {
+        let process = Arc::new(SimProcess {
             machine: Arc::downgrade(self),
             id: self.clock.random.lock().u64(..),
             boot: self.boots.load(Relaxed),
@@ -92,7 +92,7 @@ impl Machine {
     }
 
     /// The process that is running or paused.
-    pub(crate) fn process(&self) -> Option<Arc<Process>> {
+    pub(crate) fn process(&self) -> Option<Arc<SimProcess>> {
         if let Some(bay) = &self.bay {
             return bay.chassis.upgrade().filter(|_| !bay.is_ejected.load(Relaxed))?.process();
         }
@@ -125,7 +125,7 @@ impl Machine {
         self.clock.offset_ms.store(offset_ms, Relaxed);
     }
 
-    pub(crate) fn set_latency(&self, latency: Latency) {
+    pub(crate) fn set_latency(&self, latency: BlockingLatency) {
         *self.latency.lock() = latency;
     }
 }
@@ -150,26 +150,26 @@ impl Clock for MachineClock {
 }
 
 /// One run of a program, from its start until it is killed, exits or loses power.
-pub(crate) struct Process {
-    machine: Weak<Machine>,
+pub(crate) struct SimProcess {
+    machine: Weak<SimMachine>,
     id: u64,
     boot: u64,
     clock: Arc<MachineClock>,
     mount: MountTable,
-    endpoint: Endpoint,
-    state: Mutex<Tasks>,
+    endpoint: SimEndpoint,
+    state: Mutex<ProcessTasks>,
     ended: CancellationToken,
 }
 
 #[derive(Default)]
-struct Tasks {
+struct ProcessTasks {
     running: Vec<AbortHandle>,
     /// While the process is paused: the tasks that would have run.
     paused: Option<Vec<Waker>>,
     has_ended: bool,
 }
 
-impl Tasks {
+impl ProcessTasks {
     fn adopt(&mut self, task: AbortHandle) {
         if self.has_ended {
             return task.abort();
@@ -188,20 +188,20 @@ impl Tasks {
 }
 
 thread_local! {
-    static LAST_POLLED: std::cell::RefCell<Weak<Machine>> = const { std::cell::RefCell::new(Weak::new()) };
+    static LAST_POLLED: std::cell::RefCell<Weak<SimMachine>> = const { std::cell::RefCell::new(Weak::new()) };
 }
 
 /// The machine whose process is executing, if any.
-pub(crate) fn executing() -> Option<Arc<Machine>> {
+pub(crate) fn executing() -> Option<Arc<SimMachine>> {
     host::current().and_then(|_| LAST_POLLED.with_borrow(Weak::upgrade))
 }
 
-impl Process {
+impl SimProcess {
     pub(crate) fn spawn<T: Send + 'static>(
         self: &Arc<Self>,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        task::spawn_in(Arc::clone(self) as Arc<dyn Host>, Box::pin(task))
+        task::spawn_in(Arc::clone(self) as Arc<dyn SimulatedHost>, Box::pin(task))
     }
 
     /// Runs a task in this process and waits for it. `None` if the process ends first.
@@ -215,7 +215,7 @@ impl Process {
     /// Runs synchronous code in this process, for example to use its disk.
     pub(crate) fn within<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> T {
         let before = LAST_POLLED.replace(self.machine.clone());
-        let result = host::within(&(Arc::clone(self) as Arc<dyn Host>), work);
+        let result = host::within(&(Arc::clone(self) as Arc<dyn SimulatedHost>), work);
         LAST_POLLED.set(before);
         result
     }
@@ -252,16 +252,16 @@ impl Process {
         self.ended.cancel();
     }
 
-    fn delays(&self, latency: Latency) -> [Duration; 2] {
+    fn delays(&self, latency: BlockingLatency) -> [Duration; 2] {
         let mut random = self.clock.random.lock();
         [(); 2].map(|()| match random.f64() < latency.fraction {
-            true => world::millis(&mut random, 0..=latency.most_ms),
+            true => world::millis(&mut random, 0..=latency.max_ms),
             false => Duration::ZERO,
         })
     }
 }
 
-impl Host for Process {
+impl SimulatedHost for SimProcess {
     fn adopt(&self, task: AbortHandle) {
         self.state.lock().adopt(task);
     }
@@ -288,11 +288,11 @@ impl Host for Process {
         Arc::clone(&self.clock) as Arc<dyn Clock>
     }
 
-    fn disk(&self) -> &dyn fs::Disk {
+    fn disk(&self) -> &dyn fs::HostDisk {
         &self.mount
     }
 
-    fn network(&self) -> &dyn network::Network {
+    fn network(&self) -> &dyn network::HostNetwork {
         &self.endpoint
     }
 
@@ -300,8 +300,8 @@ impl Host for Process {
         format!("boot-{}", self.boot)
     }
 
-    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn Host> {
-        Arc::new(Part::new(self, Path::new(disk)))
+    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn SimulatedHost> {
+        Arc::new(DriveRuntime::new(self, Path::new(disk)))
     }
 
     fn exit(&self) {

@@ -6,8 +6,8 @@ fn main() -> ExitCode {
     ringmaster_simulation::runner::main()
 }
 
-/// Replaces the C library's function, from which the standard library seeds its hash maps. tokio in turn derives from those
-/// the order of `select!` branches and of `watch` wake-ups, and has no stable way to seed them.
+/// Replaces the C library's function, from which the standard library seeds its hash maps. tokio in turn derives from
+/// those the order of `select!` branches and of `watch` wake-ups, and has no stable way to seed them.
 ///
 /// # Safety
 /// `buffer` must be valid for writing `length` bytes, as for the function that this replaces.

@@ -3,18 +3,18 @@
 use fastrand::Rng;
 use tokio_util::sync::CancellationToken;
 
-use crate::checks::Checks;
-use crate::cluster::Cluster;
-use crate::faults::Faults;
-use crate::operator::{Backups, Operator};
+use crate::checks::ClusterChecks;
+use crate::cluster::SimCluster;
+use crate::faults::FaultInjector;
+use crate::operator::{BackupDriver, SimOperator};
 use crate::scenario::Scenario;
 use crate::workload::Workload;
 use crate::world;
 
 /// Violations are reported to [`world::fail`].
 pub(crate) async fn run(scenario: Scenario, mut random: Rng) {
-    let cluster = Cluster::form(scenario, random.fork());
-    let checks = Checks::start(&cluster, random.fork());
+    let cluster = SimCluster::form(scenario, random.fork());
+    let checks = ClusterChecks::start(&cluster, random.fork());
     if let Err(error) = cluster.set_up().await {
         return world::fail("setup", format_args!("{error:#}"));
     }
@@ -24,9 +24,9 @@ pub(crate) async fn run(scenario: Scenario, mut random: Rng) {
     };
     let stop = CancellationToken::new();
     let (reports, incidents) = tokio::sync::mpsc::unbounded_channel();
-    let faults = Faults::new(&cluster, &stop, reports, random.fork());
-    let operator = Operator::new(&cluster, &faults, &stop, random.fork());
-    let backups = Backups::new(&cluster, random.fork());
+    let faults = FaultInjector::new(&cluster, &stop, reports, random.fork());
+    let operator = SimOperator::new(&cluster, &faults, &stop, random.fork());
+    let backups = BackupDriver::new(&cluster, random.fork());
 
     let phases = async {
         note!("run", "the workload and the faults begin");

@@ -12,14 +12,14 @@ use crate::world::millis;
 
 /// The order of magnitude of a run. Most bugs need few machines and operations, and small runs cost the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Size {
+pub(crate) enum ScenarioSize {
     Tiny,
     Small,
     Medium,
     Large,
 }
 
-impl Size {
+impl ScenarioSize {
     fn choose(random: &mut Rng) -> Self {
         match random.u32(0..100) {
             0..70 => Self::Tiny,
@@ -59,7 +59,7 @@ pub(crate) enum Disaster {
 }
 
 impl Disaster {
-    fn choose(random: &mut Rng, size: Size, nodes: u64, servers: u64) -> Option<Self> {
+    fn choose(random: &mut Rng, size: ScenarioSize, nodes: u64, servers: u64) -> Option<Self> {
         let disaster = match random.u32(..100) {
             0..5 if nodes > 1 => Self::LostQuorum,
             5..11 => Self::DirectoryRollback,
@@ -74,14 +74,14 @@ impl Disaster {
     }
 
     /// The disasters of the directory take ten seconds or more.
-    pub(crate) fn fits(self, size: Size) -> bool {
-        size != Size::Tiny || matches!(self, Self::AbsentCopies | Self::RottenCopies | Self::SecondFailure)
+    pub(crate) fn fits(self, size: ScenarioSize) -> bool {
+        size != ScenarioSize::Tiny || matches!(self, Self::AbsentCopies | Self::RottenCopies | Self::SecondFailure)
     }
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
-    pub size: Size,
+    pub size: ScenarioSize,
     /// False for a run without faults and administration, which helps to debug the workload.
     pub has_faults: bool,
     pub disaster: Option<Disaster>,
@@ -89,7 +89,7 @@ pub(crate) struct Scenario {
     pub nodes: u64,
     pub servers: u64,
     /// The disks of the first of those machines. The others have up to as many.
-    pub most_disks: u8,
+    pub max_disks: u8,
     /// The machines with file servers are assigned to this many zones in turn. With 1, they name no zone.
     pub zones: u8,
     pub clients: u64,
@@ -97,8 +97,8 @@ pub(crate) struct Scenario {
     pub operations: u64,
     /// How long clients, faults and the operator are active.
     pub duration: Duration,
-    pub storage: Storage,
-    pub timers: Timers,
+    pub storage: ScenarioStorage,
+    pub timers: ScenarioTimers,
     /// Log entries between snapshots.
     pub snapshot_after: u64,
     pub snapshot_piece_bytes: u64,
@@ -108,7 +108,7 @@ pub(crate) struct Scenario {
 
 /// The initial policy, and how bytes are stored.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Storage {
+pub(crate) struct ScenarioStorage {
     pub copies: u32,
     pub min_copies: u32,
     pub extent_bytes: u64,
@@ -123,7 +123,7 @@ pub(crate) struct Storage {
 
 /// The timers of a scenario, each named after its configuration key or policy value.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Timers {
+pub(crate) struct ScenarioTimers {
     pub raft_heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
@@ -150,9 +150,14 @@ pub(crate) fn one_of<T: Copy, const N: usize>(random: &mut Rng, values: [T; N]) 
 
 impl Scenario {
     /// Draws scenarios until one has `disaster`, if that is given. The size must allow it.
-    pub(crate) fn choose(random: &mut Rng, size: Option<Size>, disaster: Option<Disaster>, has_faults: bool) -> Self {
+    pub(crate) fn choose(
+        random: &mut Rng,
+        size: Option<ScenarioSize>,
+        disaster: Option<Disaster>,
+        has_faults: bool,
+    ) -> Self {
         loop {
-            let drawn = Size::choose(random);
+            let drawn = ScenarioSize::choose(random);
             let scenario = Self::of_size(random, size.unwrap_or(drawn), has_faults);
             if disaster.is_none() || scenario.disaster == disaster {
                 return scenario;
@@ -160,12 +165,12 @@ impl Scenario {
         }
     }
 
-    fn of_size(random: &mut Rng, size: Size, has_faults: bool) -> Self {
+    fn of_size(random: &mut Rng, size: ScenarioSize, has_faults: bool) -> Self {
         let (nodes, servers, clients, operations, milliseconds) = match size {
-            Size::Tiny => (one_of(random, [1, 1, 3]), 2..=random.u64(2..=3), 2..=2, 6..=12, 800..=2000),
-            Size::Small => (one_of(random, [1, 3, 3]), 1..=3, 2..=3, 10..=40, 2000..=6000),
-            Size::Medium => (one_of(random, [1, 2, 3, 3, 3, 3]), 2..=5, 2..=4, 40..=150, 6000..=20_000),
-            Size::Large => (one_of(random, [3, 3, 4, 5]), 3..=7, 3..=6, 150..=600, 20_000..=60_000),
+            ScenarioSize::Tiny => (one_of(random, [1, 1, 3]), 2..=random.u64(2..=3), 2..=2, 6..=12, 800..=2000),
+            ScenarioSize::Small => (one_of(random, [1, 3, 3]), 1..=3, 2..=3, 10..=40, 2000..=6000),
+            ScenarioSize::Medium => (one_of(random, [1, 2, 3, 3, 3, 3]), 2..=5, 2..=4, 40..=150, 6000..=20_000),
+            ScenarioSize::Large => (one_of(random, [3, 3, 4, 5]), 3..=7, 3..=6, 150..=600, 20_000..=60_000),
         };
         let servers = random.u64(servers.clone()).max(random.u64(servers));
         let disaster = Disaster::choose(random, size, nodes, servers).filter(|_| has_faults);
@@ -176,7 +181,7 @@ impl Scenario {
             disaster,
             nodes,
             servers,
-            most_disks: match disaster {
+            max_disks: match disaster {
                 // Copies are replaced within the other machine only if it has a second disk.
                 Some(Disaster::SecondFailure) => one_of(random, [1, 2, 2]),
                 _ => one_of(random, [1, 1, 1, 1, 2, 3]),
@@ -185,15 +190,16 @@ impl Scenario {
             clients: random.u64(clients),
             operations: random.u64(operations),
             duration: if disaster.is_some() { duration + duration.min(Duration::from_secs(3)) } else { duration },
-            storage: Storage::choose(random, servers, disaster),
-            timers: Timers::choose(random, size),
+            storage: ScenarioStorage::choose(random, servers, disaster),
+            timers: ScenarioTimers::choose(random, size),
             snapshot_after: one_of(random, [5, 10, 15, 50, 50_000]),
             snapshot_piece_bytes: one_of(random, [2 << 10, 8 << 10, 1 << 20]),
             purges_log: random.u32(..4) > 0,
         }
     }
 
-    /// Whether the index will go back in time. A copy that is safe to destroy now may be the last one that it then names.
+    /// Whether the index will go back in time. A copy that is safe to destroy now may be the last one that it then
+    /// names.
     pub(crate) const fn rewinds(&self) -> bool {
         matches!(self.disaster, Some(Disaster::LostQuorum | Disaster::DirectoryRollback | Disaster::IndexRestore))
     }
@@ -210,7 +216,7 @@ impl Scenario {
     }
 }
 
-impl Storage {
+impl ScenarioStorage {
     fn choose(random: &mut Rng, servers: u64, disaster: Option<Disaster>) -> Self {
         // Only copies with several checksummed chunks of 64 KiB can be merged.
         let has_large_extents = random.u32(..8) == 0 || disaster == Some(Disaster::RottenCopies);
@@ -233,9 +239,9 @@ impl Storage {
     }
 }
 
-impl Timers {
-    fn choose(random: &mut Rng, size: Size) -> Self {
-        let speed = if size == Size::Tiny { 4 } else { 1 };
+impl ScenarioTimers {
+    fn choose(random: &mut Rng, size: ScenarioSize) -> Self {
+        let speed = if size == ScenarioSize::Tiny { 4 } else { 1 };
         let raft_heartbeat = Duration::from_millis(one_of(random, [100, 200, 200]));
         let heartbeat = Duration::from_millis(if speed > 1 { 300 } else { one_of(random, [500, 1000]) });
         let lone_after = millis(random, 0..=3000) / speed;

@@ -10,11 +10,11 @@ use fastrand::Rng;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Adds a line to the timeline: `note!("node-1", "loses power")`. The arguments are evaluated only during a replay, so they
-/// must have no side effects.
+/// Adds a line to the timeline: `note!("node-1", "loses power")`. The arguments are evaluated only during a replay, so
+/// they must have no side effects.
 macro_rules! note {
     ($who:expr, $($text:tt)+) => {
-        if $crate::world::shows($crate::world::Detail::Events) {
+        if $crate::world::shows($crate::world::TimelineDetail::Events) {
             $crate::world::print(&$who, format_args!($($text)+));
         }
     };
@@ -23,7 +23,7 @@ macro_rules! note {
 /// As [`note!`], for single messages and disk operations, which only `--verbose` shows.
 macro_rules! detail {
     ($who:expr, $($text:tt)+) => {
-        if $crate::world::shows($crate::world::Detail::Everything) {
+        if $crate::world::shows($crate::world::TimelineDetail::Everything) {
             $crate::world::print(&$who, format_args!($($text)+));
         }
     };
@@ -31,7 +31,7 @@ macro_rules! detail {
 
 /// How much of the timeline is printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Detail {
+pub(crate) enum TimelineDetail {
     #[default]
     Nothing,
     Events,
@@ -40,7 +40,7 @@ pub(crate) enum Detail {
 
 /// A violated property.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Failure {
+pub(crate) struct PropertyViolation {
     /// The name of the check, which is the same for all seeds that violate it.
     pub check: String,
     pub message: String,
@@ -48,17 +48,17 @@ pub(crate) struct Failure {
 
 /// The trace digest, the counters and the verdict of a run.
 #[derive(Default)]
-pub(crate) struct Record {
+pub(crate) struct RunRecord {
     /// A hash of everything passed to [`trace`]. Equal seeds must give equal digests.
     pub digest: u64,
-    pub counters: BTreeMap<(Group, &'static str), u64>,
+    pub counters: BTreeMap<(CounterGroup, &'static str), u64>,
     /// The first violation. Later ones are usually its consequences.
-    pub failure: Option<Failure>,
+    pub failure: Option<PropertyViolation>,
 }
 
 /// A section of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Group {
+pub(crate) enum CounterGroup {
     Scenario,
     Operation,
     Administration,
@@ -67,7 +67,7 @@ pub(crate) enum Group {
     Check,
 }
 
-impl Group {
+impl CounterGroup {
     pub(crate) const fn title(self) -> &'static str {
         match self {
             Self::Scenario => "Scenarios",
@@ -81,23 +81,23 @@ impl Group {
 }
 
 #[derive(Default)]
-struct World {
+struct RunState {
     begun: Option<Instant>,
-    detail: Detail,
-    record: Record,
+    detail: TimelineDetail,
+    record: RunRecord,
     failed: CancellationToken,
 }
 
 thread_local! {
-    static WORLD: RefCell<World> = RefCell::default();
+    static WORLD: RefCell<RunState> = RefCell::default();
 }
 
 /// Starts the run's time. Must be called within the runtime.
-pub(crate) fn begin(detail: Detail) {
-    WORLD.set(World { begun: Some(Instant::now()), detail, ..World::default() });
+pub(crate) fn begin(detail: TimelineDetail) {
+    WORLD.set(RunState { begun: Some(Instant::now()), detail, ..RunState::default() });
 }
 
-pub(crate) fn take_record() -> Record {
+pub(crate) fn take_record() -> RunRecord {
     WORLD.with_borrow_mut(|world| std::mem::take(&mut world.record))
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn trace(value: u64) {
     });
 }
 
-pub(crate) fn count(group: Group, name: &'static str) {
+pub(crate) fn count(group: CounterGroup, name: &'static str) {
     WORLD.with_borrow_mut(|world| *world.record.counters.entry((group, name)).or_default() += 1);
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn fail(check: &str, message: impl Display) {
     let message = message.to_string();
     note!("FAILURE", "{check}: {message}");
     let failed = WORLD.with_borrow_mut(|world| {
-        world.record.failure.get_or_insert_with(|| Failure { check: check.to_owned(), message });
+        world.record.failure.get_or_insert_with(|| PropertyViolation { check: check.to_owned(), message });
         world.failed.clone()
     });
     failed.cancel();
@@ -139,7 +139,7 @@ pub(crate) fn millis(random: &mut Rng, range: RangeInclusive<u64>) -> Duration {
     Duration::from_millis(random.u64(range))
 }
 
-pub(crate) fn shows(detail: Detail) -> bool {
+pub(crate) fn shows(detail: TimelineDetail) -> bool {
     WORLD.with_borrow(|world| world.detail >= detail)
 }
 

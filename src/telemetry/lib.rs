@@ -33,7 +33,7 @@ pub const METRICS_MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogLines {
+pub enum LogLineFormat {
     /// Human-readable; coloured on a terminal.
     Text,
     /// One JSON object per line, with the event's fields at the same level as its message.
@@ -44,28 +44,30 @@ pub enum LogLines {
 ///
 /// # Errors
 /// When the filter is not valid, or logging was started before in this process.
-pub fn start_logging(lines: LogLines, filter: &str) -> anyhow::Result<()> {
+pub fn start_logging(lines: LogLineFormat, filter: &str) -> anyhow::Result<()> {
     let from_environment = std::env::var(LOG_VARIABLE).ok().filter(|text| !text.is_empty());
     let (text, from) = match &from_environment {
         Some(text) => (text.as_str(), LOG_VARIABLE),
         None => (filter, "log.level"),
     };
-    let filter = EnvFilter::builder().parse(quieted(&targets::translate(text))).with_context(|| {
+    let filter = EnvFilter::builder().parse(silence_dependencies(&targets::translate(text))).with_context(|| {
         format!(
             "{from} is \"{text}\": use error, warn, info, debug or trace, or a filter such as info,ringmaster=debug"
         )
     })?;
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     match lines {
-        LogLines::Text => builder.with_ansi(std::io::stderr().is_terminal()).try_init(),
-        LogLines::Json => builder.json().flatten_event(true).with_current_span(true).with_span_list(false).try_init(),
+        LogLineFormat::Text => builder.with_ansi(std::io::stderr().is_terminal()).try_init(),
+        LogLineFormat::Json => {
+            builder.json().flatten_event(true).with_current_span(true).with_span_list(false).try_init()
+        }
     }
     .map_err(|error| anyhow!("cannot start logging: {error}"))
 }
 
 /// Limits openraft, which logs every step at `info`, to warnings unless the filter names it. Always disables s3s, whose
 /// log lines contain the expected signatures of requests.
-fn quieted(filter: &str) -> String {
+fn silence_dependencies(filter: &str) -> String {
     let filter = if filter.contains("openraft") { filter.to_owned() } else { format!("openraft=warn,{filter}") };
     format!("{filter},s3s=off")
 }
@@ -75,9 +77,9 @@ fn quieted(filter: &str) -> String {
 /// Pass names in full, as they are scraped. A counter's name ends in `_total`; the suffix is stripped internally
 /// because the encoder appends it.
 #[derive(Clone)]
-pub struct Metrics(Arc<Mutex<Registered>>);
+pub struct Metrics(Arc<Mutex<MetricRegistry>>);
 
-struct Registered {
+struct MetricRegistry {
     registry: Registry,
     names: BTreeSet<String>,
 }
@@ -97,7 +99,8 @@ impl Default for Metrics {
 impl Metrics {
     /// A set that holds the memory and the uptime of this process.
     pub fn new() -> Self {
-        let metrics = Self(Arc::new(Mutex::new(Registered { registry: Registry::default(), names: BTreeSet::new() })));
+        let metrics =
+            Self(Arc::new(Mutex::new(MetricRegistry { registry: Registry::default(), names: BTreeSet::new() })));
         let started = Instant::now();
         metrics.observe_gauge("ringmaster_uptime_seconds", "Seconds since the process started", move || {
             i64::try_from(started.elapsed().as_secs()).unwrap_or(i64::MAX)
@@ -111,7 +114,7 @@ impl Metrics {
     /// When the name does not end in `_total`. Every registration method also panics if the name is already registered.
     pub fn counter(&self, name: &str, help: &str) -> Counter {
         let counter = Counter::default();
-        let mut registered = self.claim(name);
+        let mut registered = self.reserve_name(name);
         registered.registry.register(without_total(name), help_text(help), counter.clone());
         counter
     }
@@ -131,13 +134,13 @@ impl Metrics {
     where
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
     {
-        let mut registered = self.claim(name);
+        let mut registered = self.reserve_name(name);
         registered.registry.register(without_total(name), help_text(help), family.clone());
     }
 
     pub fn gauge(&self, name: &str, help: &str) -> Gauge {
         let gauge = Gauge::default();
-        let mut registered = self.claim(name);
+        let mut registered = self.reserve_name(name);
         registered.registry.register(name, help_text(help), gauge.clone());
         gauge
     }
@@ -157,7 +160,7 @@ impl Metrics {
     where
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
     {
-        let mut registered = self.claim(name);
+        let mut registered = self.reserve_name(name);
         registered.registry.register(name, help_text(help), family.clone());
     }
 
@@ -167,7 +170,7 @@ impl Metrics {
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
     {
         let family = Family::<L, Histogram>::new_with_constructor(make);
-        self.claim(name).registry.register(name, help_text(help), family.clone());
+        self.reserve_name(name).registry.register(name, help_text(help), family.clone());
         family
     }
 
@@ -180,17 +183,17 @@ impl Metrics {
 
     /// Registers an existing histogram.
     pub fn keep_histogram(&self, name: &str, help: &str, histogram: &Histogram) {
-        self.claim(name).registry.register(name, help_text(help), histogram.clone());
+        self.reserve_name(name).registry.register(name, help_text(help), histogram.clone());
     }
 
     /// A gauge that is read when it is scraped. `read` must neither block nor touch these metrics.
     pub fn observe_gauge(&self, name: &str, help: &str, read: impl Fn() -> i64 + Send + Sync + 'static) {
-        self.observe(name, name, help, Read::Gauge(Box::new(read)));
+        self.observe(name, name, help, MetricCallback::Gauge(Box::new(read)));
     }
 
     /// A counter that is read when it is scraped. `read` must neither block nor touch these metrics.
     pub fn observe_counter(&self, name: &str, help: &str, read: impl Fn() -> u64 + Send + Sync + 'static) {
-        self.observe(name, without_total(name), help, Read::Counter(Box::new(read)));
+        self.observe(name, without_total(name), help, MetricCallback::Counter(Box::new(read)));
     }
 
     /// All metrics in the OpenMetrics text format, which Prometheus reads.
@@ -201,18 +204,18 @@ impl Metrics {
         text
     }
 
-    fn observe(&self, full: &str, encoded: &str, help: &str, read: Read) {
-        let observed = Observed { name: encoded.to_owned(), help: format!("{}.", help_text(help)), read };
-        self.claim(full).registry.register_collector(Box::new(observed));
+    fn observe(&self, full: &str, encoded: &str, help: &str, read: MetricCallback) {
+        let observed = CallbackMetric { name: encoded.to_owned(), help: format!("{}.", help_text(help)), read };
+        self.reserve_name(full).registry.register_collector(Box::new(observed));
     }
 
-    fn claim(&self, name: &str) -> MutexGuard<'_, Registered> {
+    fn reserve_name(&self, name: &str) -> MutexGuard<'_, MetricRegistry> {
         let mut registered = self.lock();
         assert!(registered.names.insert(name.to_owned()), "the metric {name} is registered twice");
         registered
     }
 
-    fn lock(&self) -> MutexGuard<'_, Registered> {
+    fn lock(&self) -> MutexGuard<'_, MetricRegistry> {
         // A panic during registration leaves the registry consistent.
         self.0.lock()
     }
@@ -227,31 +230,35 @@ fn help_text(help: &str) -> &str {
     help.trim_end_matches('.')
 }
 
-enum Read {
+enum MetricCallback {
     Gauge(Box<dyn Fn() -> i64 + Send + Sync>),
     Counter(Box<dyn Fn() -> u64 + Send + Sync>),
 }
 
-struct Observed {
+struct CallbackMetric {
     name: String,
     help: String,
-    read: Read,
+    read: MetricCallback,
 }
 
-impl fmt::Debug for Observed {
+impl fmt::Debug for CallbackMetric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Observed").field(&self.name).finish()
     }
 }
 
-impl Collector for Observed {
+impl Collector for CallbackMetric {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        fn write<M: EncodeMetric>(encoder: &mut DescriptorEncoder<'_>, of: &Observed, metric: &M) -> fmt::Result {
-            metric.encode(encoder.encode_descriptor(&of.name, &of.help, None, metric.metric_type())?)
+        fn write<M: EncodeMetric>(
+            encoder: &mut DescriptorEncoder<'_>,
+            observed: &CallbackMetric,
+            metric: &M,
+        ) -> fmt::Result {
+            metric.encode(encoder.encode_descriptor(&observed.name, &observed.help, None, metric.metric_type())?)
         }
         match &self.read {
-            Read::Gauge(read) => write(&mut encoder, self, &ConstGauge::new(read())),
-            Read::Counter(read) => write(&mut encoder, self, &ConstCounter::new(read())),
+            MetricCallback::Gauge(read) => write(&mut encoder, self, &ConstGauge::new(read())),
+            MetricCallback::Counter(read) => write(&mut encoder, self, &ConstCounter::new(read())),
         }
     }
 }
@@ -259,26 +266,26 @@ impl Collector for Observed {
 /// Shares an expensive computation among concurrent callers. Callers that arrive while it runs wait for the next run
 /// and share its result. No result is older than its request, and many callers cost as much as one.
 #[derive(Debug)]
-pub struct Shared<T>(tokio::sync::Mutex<Option<(Instant, T)>>);
+pub struct RequestCoalescer<T>(tokio::sync::Mutex<Option<(Instant, T)>>);
 
-impl<T> Default for Shared<T> {
+impl<T> Default for RequestCoalescer<T> {
     fn default() -> Self {
         Self(tokio::sync::Mutex::new(None))
     }
 }
 
-impl<T: Clone> Shared<T> {
+impl<T: Clone> RequestCoalescer<T> {
     pub async fn get(&self, make: impl Future<Output = T>) -> T {
-        let asked = Instant::now();
+        let requested_at = Instant::now();
         let mut last = self.0.lock().await;
-        if let Some((begun, text)) = &*last
-            && *begun >= asked
+        if let Some((started_at, text)) = &*last
+            && *started_at >= requested_at
         {
             return text.clone();
         }
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let text = make.await;
-        *last = Some((begun, text.clone()));
+        *last = Some((started_at, text.clone()));
         text
     }
 }
@@ -329,8 +336,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_meanwhile_shares_the_next_one() {
-        let (shared, made) = (Shared::default(), std::sync::atomic::AtomicU8::new(0));
+    async fn concurrent_callers_share_the_next_result() {
+        let (shared, made) = (RequestCoalescer::default(), std::sync::atomic::AtomicU8::new(0));
         let make = || async {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
             made.fetch_add(1, std::sync::atomic::Ordering::Relaxed)
@@ -344,7 +351,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "registered twice")]
-    fn a_metric_has_one_owner() {
+    fn registering_a_metric_twice_panics() {
         let metrics = Metrics::new();
         metrics.gauge("ringmaster_raft_term", "The term");
         metrics.gauge("ringmaster_raft_term", "The term");

@@ -11,19 +11,19 @@ use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, TestRunner};
 
 /// Default fuzzing time per parser.
-const USUAL: Duration = Duration::from_millis(150);
+const DEFAULT_DURATION: Duration = Duration::from_millis(150);
 /// Number of cases between checks of the elapsed time.
 const CASES: u32 = 64;
 /// Length limit for random inputs. Valid inputs may be longer.
-const MOST: usize = 300;
+const MAX_RANDOM_LEN: usize = 300;
 /// Inputs are short, so a parser that takes longer is looping. The limit is generous because machines are shared.
-const LONGEST: Duration = Duration::from_secs(5);
+const MAX_CASE_DURATION: Duration = Duration::from_secs(5);
 
 /// An input that prints as an escaped byte string.
 #[derive(Clone)]
-struct Shown(Vec<u8>);
+struct FuzzInput(Vec<u8>);
 
-impl fmt::Debug for Shown {
+impl fmt::Debug for FuzzInput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "b\"{}\"", self.0.escape_ascii())
     }
@@ -31,7 +31,7 @@ impl fmt::Debug for Shown {
 
 /// One change to a valid input. Ranges are clamped to the end of the input.
 #[derive(Clone, Debug)]
-enum Bend {
+enum Mutation {
     Set(Index, u8),
     Flip(Index, u8),
     Cut(Index),
@@ -41,7 +41,7 @@ enum Bend {
     Repeat(Index, usize, usize),
 }
 
-impl Bend {
+impl Mutation {
     fn any() -> impl Strategy<Value = Self> {
         let place = || any::<Index>();
         prop_oneof![
@@ -57,7 +57,7 @@ impl Bend {
         ]
     }
 
-    fn bend(&self, bytes: &mut Vec<u8>) {
+    fn apply(&self, bytes: &mut Vec<u8>) {
         let place = |at: &Index, bytes: &Vec<u8>| if bytes.is_empty() { 0 } else { at.index(bytes.len()) };
         let part = |at: &Index, length: usize, bytes: &Vec<u8>| {
             let start = place(at, bytes);
@@ -87,26 +87,28 @@ impl Bend {
     }
 }
 
-fn bytes(valid: Vec<Vec<u8>>) -> impl Strategy<Value = Shown> {
-    let made_up = prop::collection::vec(any::<u8>(), 0..MOST);
+fn bytes(valid: Vec<Vec<u8>>) -> impl Strategy<Value = FuzzInput> {
+    let random = prop::collection::vec(any::<u8>(), 0..MAX_RANDOM_LEN);
     // Some inputs get no mutation, so that valid input is covered too.
-    let bent = (select(valid), prop::collection::vec(Bend::any(), 0..5)).prop_map(|(mut bytes, bends)| {
-        bends.iter().for_each(|bend| bend.bend(&mut bytes));
+    let mutated = (select(valid), prop::collection::vec(Mutation::any(), 0..5)).prop_map(|(mut bytes, mutations)| {
+        mutations.iter().for_each(|mutation| mutation.apply(&mut bytes));
         bytes
     });
-    prop_oneof![1 => made_up, 9 => bent].prop_map(Shown)
+    prop_oneof![1 => random, 9 => mutated].prop_map(FuzzInput)
 }
 
-fn time() -> Duration {
-    let told = std::env::var("RINGMASTER_TEST_BENT_SECS").ok();
-    told.map_or(USUAL, |text| Duration::from_secs(text.parse().expect("RINGMASTER_TEST_BENT_SECS is a number")))
+fn fuzz_duration() -> Duration {
+    let configured = std::env::var("RINGMASTER_TEST_BENT_SECS").ok();
+    configured.map_or(DEFAULT_DURATION, |text| {
+        Duration::from_secs(text.parse().expect("RINGMASTER_TEST_BENT_SECS is a number"))
+    })
 }
 
 /// Calls `read` with random bytes and mutations of `valid`. `read` reports a bug by panicking.
 #[track_caller]
 pub fn try_bytes<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
     let begun = Instant::now();
-    try_bytes_until(valid, read, || begun.elapsed() >= time());
+    try_bytes_until(valid, read, || begun.elapsed() >= fuzz_duration());
 }
 
 /// Runs rounds of [`CASES`] inputs, at least one, until `is_done`.
@@ -117,13 +119,13 @@ fn try_bytes_until<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8]), mut is_don
     loop {
         // A runner that has reached its number of cases runs no more, so each round needs a new one.
         let mut runner = TestRunner::new(config.clone());
-        let tried = runner.run(&strategy, |Shown(bytes)| {
+        let result = runner.run(&strategy, |FuzzInput(bytes)| {
             let begun = Instant::now();
             read(&bytes);
-            prop_assert!(begun.elapsed() < LONGEST, "it took {:?}", begun.elapsed());
+            prop_assert!(begun.elapsed() < MAX_CASE_DURATION, "it took {:?}", begun.elapsed());
             Ok(())
         });
-        if let Err(failure) = tried {
+        if let Err(failure) = result {
             panic!("{failure}");
         }
         if is_done() {

@@ -1,5 +1,5 @@
-//! Pseudorandom test data. It is generated here because this crate is optimised in test builds, unlike most tests, which
-//! would otherwise spend more time on generating large files than on transferring them.
+//! Pseudorandom test data. It is generated here because this crate is optimised in test builds, unlike most tests,
+//! which would otherwise spend more time on generating large files than on transferring them.
 
 use std::ops::Range;
 

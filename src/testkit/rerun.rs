@@ -14,20 +14,20 @@ use std::time::{Duration, Instant};
 use ringmaster_types::injected_bug::{self, InjectedBug};
 
 /// The environment variable that names the injected bug.
-const VARIABLE: &str = "RINGMASTER__TEST__PLANT";
+const BUG_VARIABLE: &str = "RINGMASTER__TEST__PLANT";
 /// Prefix of the variables that scale tests up. They are unset, because a bug must be caught at the smallest size.
-const SIZES: &str = "RINGMASTER_TEST_";
+const SIZE_PREFIX: &str = "RINGMASTER_TEST_";
 const SEED: &str = "RINGMASTER_TEST_SEED";
 /// This variable is preserved: a bug must be caught with both packed and unpacked copies.
 const PACK_BELOW: &str = "RINGMASTER_TEST_PACK_BELOW";
 /// Far longer than any rerun test takes, even if it waits for several conditions.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// How much of the end of a failed test's output is shown.
-const SHOWN: usize = 4_000;
+const MAX_SHOWN_BYTES: usize = 4_000;
 
 /// Injects the bug named in the environment, for tests that run the product in-process. Returns whether a bug is named.
-pub fn begin() -> bool {
-    let Ok(name) = std::env::var(VARIABLE) else { return false };
+pub fn inject_from_env() -> bool {
+    let Ok(name) = std::env::var(BUG_VARIABLE) else { return false };
     injected_bug::set(name.parse().expect("the name of a bug"));
     true
 }
@@ -41,22 +41,22 @@ pub fn test_names() -> Vec<String> {
 
 /// Runs the test `name` of this binary with a bug. The test must fail and print one of `messages`: a failure for
 /// another reason proves nothing.
-pub fn expect_caught(bug: InjectedBug, name: &str, complaints: &[&str]) {
+pub fn expect_caught(bug: InjectedBug, name: &str, messages: &[&str]) {
     assert!(test_names().iter().any(|test| test == name), "this binary has no test named {name}");
     let mut output = tempfile::tempfile().expect("a temporary file");
     let began = Instant::now();
     let status = run(bug, name, &output);
-    let mut said = Vec::new();
-    output.rewind().and_then(|()| output.read_to_end(&mut said)).expect("what it printed can be read");
-    let said = String::from_utf8_lossy(&said);
-    let mut from = said.len().saturating_sub(SHOWN);
-    while !said.is_char_boundary(from) {
+    let mut printed = Vec::new();
+    output.rewind().and_then(|()| output.read_to_end(&mut printed)).expect("what it printed can be read");
+    let printed = String::from_utf8_lossy(&printed);
+    let mut from = printed.len().saturating_sub(MAX_SHOWN_BYTES);
+    while !printed.is_char_boundary(from) {
         from += 1;
     }
-    let end = &said[from..];
+    let end = &printed[from..];
     assert!(!status.success(), "{name} passes with the bug {bug}: nothing has caught it\n{end}");
-    let line = said.lines().find(|line| complaints.iter().any(|complaint| line.contains(complaint)));
-    let line = line.unwrap_or_else(|| panic!("{name} failed with the bug {bug}, but not by {complaints:?}\n{end}"));
+    let line = printed.lines().find(|line| messages.iter().any(|message| line.contains(message)));
+    let line = line.unwrap_or_else(|| panic!("{name} failed with the bug {bug}, but not by {messages:?}\n{end}"));
     let line: String = line.chars().take(200).collect();
     println!("{bug} is caught by {name} in {:.1} s: {line}", began.elapsed().as_secs_f64());
 }
@@ -65,13 +65,13 @@ fn run(bug: InjectedBug, name: &str, output: &File) -> ExitStatus {
     let handle = || Stdio::from(output.try_clone().expect("a handle of it"));
     let mut command = Command::new(std::env::current_exe().expect("this binary has a path"));
     for (variable, _) in std::env::vars_os() {
-        if variable.to_string_lossy().starts_with(SIZES) && variable != SEED && variable != PACK_BELOW {
+        if variable.to_string_lossy().starts_with(SIZE_PREFIX) && variable != SEED && variable != PACK_BELOW {
             command.env_remove(variable);
         }
     }
     let mut child = command
         .args([name, "--exact", "--nocapture", "--test-threads=1"])
-        .env(VARIABLE, bug.name())
+        .env(BUG_VARIABLE, bug.name())
         .env_remove("PROPTEST_CASES")
         .env("RUST_BACKTRACE", "0")
         .stdin(Stdio::null())
@@ -85,7 +85,7 @@ fn run(bug: InjectedBug, name: &str, output: &File) -> ExitStatus {
         if let Some(status) = child.try_wait().expect("its status is known") {
             return status;
         }
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             // Kills the whole process group.
             let _ = Command::new("kill").args(["-9", "--", &format!("-{}", child.id())]).status();
             let _ = child.wait();

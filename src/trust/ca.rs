@@ -12,7 +12,7 @@ use rcgen::{
 use rustls::RootCertStore;
 use rustls_pki_types::{CertificateDer, Der, PrivatePkcs8KeyDer, TrustAnchor};
 
-use super::identity::Identity;
+use super::identity::MemberIdentity;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::signature::SigningKey;
 use ringmaster_types::PublicKey;
@@ -21,7 +21,7 @@ const DAY_MS: u64 = 24 * 3600 * 1000;
 /// How long a certificate is valid. Its owner renews it after half of this time.
 pub const LIFETIME_MS: u64 = 30 * DAY_MS;
 /// Certificates are backdated by this time to allow for clock skew.
-pub(super) const EARLY_MS: u64 = DAY_MS;
+pub(super) const BACKDATE_MS: u64 = DAY_MS;
 
 const NAME: &str = "ringmaster ";
 /// The DER prefix of a UTF-8 common name; its length and bytes follow.
@@ -38,9 +38,9 @@ pub struct CertificateAuthority {
 }
 
 /// Adapts a public key to rcgen.
-struct Subject(PublicKey);
+struct SubjectKey(PublicKey);
 
-impl PublicKeyData for Subject {
+impl PublicKeyData for SubjectKey {
     fn der_bytes(&self) -> &[u8] {
         &self.0.0
     }
@@ -85,21 +85,26 @@ impl CertificateAuthority {
     ///
     /// # Errors
     /// When the cryptography fails.
-    pub fn issue(&self, identity: Identity, public: PublicKey, now_ms: u64) -> anyhow::Result<CertificateDer<'static>> {
+    pub fn issue(
+        &self,
+        identity: MemberIdentity,
+        public: PublicKey,
+        now_ms: u64,
+    ) -> anyhow::Result<CertificateDer<'static>> {
         let mut params = CertificateParams::new(vec![identity.to_string()])?;
         params.distinguished_name = DistinguishedName::new();
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        set_time(&mut params, now_ms, LIFETIME_MS);
-        Ok(params.signed_by(&Subject(public), &self.issuer)?.der().clone())
+        set_validity(&mut params, now_ms, LIFETIME_MS);
+        Ok(params.signed_by(&SubjectKey(public), &self.issuer)?.der().clone())
     }
 }
 
 /// Makes a certificate valid from a day before `now_ms` (Unix time) until `lifetime_ms` after `now_ms`.
-pub(super) fn set_time(params: &mut CertificateParams, now_ms: u64, lifetime_ms: u64) {
+pub(super) fn set_validity(params: &mut CertificateParams, now_ms: u64, lifetime_ms: u64) {
     let at = |ms: u64| rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_secs(ms / 1000);
-    params.not_before = at(now_ms.saturating_sub(EARLY_MS));
+    params.not_before = at(now_ms.saturating_sub(BACKDATE_MS));
     params.not_after = at(now_ms.saturating_add(lifetime_ms));
 }
 
@@ -109,28 +114,28 @@ pub(super) fn private_key(seed: &[u8; 32]) -> PrivatePkcs8KeyDer<'static> {
 }
 
 /// Returns a root store that trusts only the CAs with these keys.
-pub(super) fn roots(authorities: &[PublicKey]) -> RootCertStore {
-    let anchor = |authority: &PublicKey| TrustAnchor {
-        subject: Der::from(subject(*authority)),
-        subject_public_key_info: [KEY_INFO, authority.0.as_slice()].concat().into(),
+pub(super) fn roots(cas: &[PublicKey]) -> RootCertStore {
+    let anchor = |ca: &PublicKey| TrustAnchor {
+        subject: Der::from(subject(*ca)),
+        subject_public_key_info: [KEY_INFO, ca.0.as_slice()].concat().into(),
         name_constraints: None,
     };
-    RootCertStore { roots: authorities.iter().map(anchor).collect() }
+    RootCertStore { roots: cas.iter().map(anchor).collect() }
 }
 
 /// Each CA has a distinct name, because a certificate identifies its issuer by name.
-fn name(authority: PublicKey) -> String {
-    format!("{NAME}{}", hex::encode(&authority.0[..8]))
+fn name(ca: PublicKey) -> String {
+    format!("{NAME}{}", hex::encode(&ca.0[..8]))
 }
 
 /// Encodes a CA's name in DER without the outermost tag. Its only attribute is the common name.
-pub(super) fn subject(authority: PublicKey) -> Vec<u8> {
-    let attribute = tagged(COMMON_NAME, name(authority).as_bytes());
+pub(super) fn subject(ca: PublicKey) -> Vec<u8> {
+    let attribute = tagged(COMMON_NAME, name(ca).as_bytes());
     tagged(b"\x31", &tagged(b"\x30", &attribute))
 }
 
 /// Encodes `prefix`, the length and `value` in DER. `value` must be shorter than 128 bytes.
-fn tagged(before: &[u8], value: &[u8]) -> Vec<u8> {
+fn tagged(prefix: &[u8], value: &[u8]) -> Vec<u8> {
     let length = u8::try_from(value.len()).unwrap_or(u8::MAX);
-    [before, &[length], value].concat()
+    [prefix, &[length], value].concat()
 }

@@ -19,9 +19,9 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
-use super::ca::{CertificateAuthority, EARLY_MS, LIFETIME_MS, private_key, roots};
+use super::ca::{BACKDATE_MS, CertificateAuthority, LIFETIME_MS, private_key, roots};
 use super::crypto::provider;
-use super::identity::{Expected, Identity, Proven};
+use super::identity::{AuthenticatedPeer, ExpectedPeer, MemberIdentity};
 use super::route::route_name;
 use super::users::certificate_expiry_ms;
 use ringmaster_platform::clock::SharedClock;
@@ -31,101 +31,107 @@ use ringmaster_types::PublicKey;
 /// A member's side of its connections to other members: mutual TLS 1.3, without session resumption or early data, which
 /// would bypass the certificate check. Clones share their state.
 #[derive(Clone, Debug)]
-pub struct Credentials(Arc<Inner>);
+pub struct MemberCredentials(Arc<MemberCredentialsInner>);
 
 #[derive(Debug)]
-struct Inner {
+struct MemberCredentialsInner {
     clock: SharedClock,
-    now: RwLock<Now>,
+    state: RwLock<CredentialState>,
 }
 
 /// The current certificate and trusted CAs. They can be replaced while connections are open.
 #[derive(Clone, Debug)]
-struct Now {
+struct CredentialState {
     /// Incremented by each change.
     generation: u64,
-    own: Option<Arc<CertifiedKey>>,
-    shown: Option<Shown>,
+    certified_key: Option<Arc<CertifiedKey>>,
+    certificate_info: Option<CertificateInfo>,
     authorities: Vec<PublicKey>,
     roots: Arc<RootCertStore>,
 }
 
 /// The content of a member's certificate, for simulated handshakes.
 #[derive(Clone, Debug)]
-pub(super) struct Shown {
-    pub proven: Proven,
+pub(super) struct CertificateInfo {
+    pub peer: AuthenticatedPeer,
     expiry_ms: u64,
 }
 
-impl Shown {
-    fn by(certificate: &CertificateDer<'_>) -> Option<Self> {
-        Some(Self { proven: Proven::by(certificate)?, expiry_ms: certificate_expiry_ms(certificate)? })
+impl CertificateInfo {
+    fn parse(certificate: &CertificateDer<'_>) -> Option<Self> {
+        Some(Self { peer: AuthenticatedPeer::by(certificate)?, expiry_ms: certificate_expiry_ms(certificate)? })
     }
 }
 
 /// Returns the current TLS configuration of a port that members call.
-pub type Meeting = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
+pub type MemberTlsConfigSource = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
 /// The clock against which the validity of certificates is checked.
 #[derive(Debug)]
-struct Agreed(SharedClock);
+struct CertificateClock(SharedClock);
 
-impl TimeProvider for Agreed {
+impl TimeProvider for CertificateClock {
     fn current_time(&self) -> Option<UnixTime> {
         Some(UnixTime::since_unix_epoch(Duration::from_millis(self.0.agreed_ms())))
     }
 }
 
-impl Credentials {
+impl MemberCredentials {
     /// Creates credentials that trust the CA with this key and have no certificate yet. They can call only ports that
     /// allow anonymous clients.
-    pub fn new(authority: PublicKey, clock: SharedClock) -> Self {
-        let authorities = vec![authority];
-        let now = Now { generation: 0, own: None, shown: None, roots: Arc::new(roots(&authorities)), authorities };
-        Self(Arc::new(Inner { clock, now: RwLock::new(now) }))
+    pub fn new(ca: PublicKey, clock: SharedClock) -> Self {
+        let authorities = vec![ca];
+        let state = CredentialState {
+            generation: 0,
+            certified_key: None,
+            certificate_info: None,
+            roots: Arc::new(roots(&authorities)),
+            authorities,
+        };
+        Self(Arc::new(MemberCredentialsInner { clock, state: RwLock::new(state) }))
     }
 
-    fn now(&self) -> RwLockReadGuard<'_, Now> {
-        self.0.now.read()
+    fn state(&self) -> RwLockReadGuard<'_, CredentialState> {
+        self.0.state.read()
     }
 
-    fn change(&self, change: impl FnOnce(&mut Now)) {
-        let mut now = self.0.now.write();
-        now.generation += 1;
-        change(&mut now);
+    fn change(&self, change: impl FnOnce(&mut CredentialState)) {
+        let mut state = self.0.state.write();
+        state.generation += 1;
+        change(&mut state);
     }
 
     /// Replaces the trusted CAs. There are two while the cluster secret is being rotated.
     pub fn believe(&self, authorities: Vec<PublicKey>) {
         let roots = Arc::new(roots(&authorities));
-        self.change(|now| (now.authorities, now.roots) = (authorities, roots));
+        self.change(|state| (state.authorities, state.roots) = (authorities, roots));
     }
 
     /// Returns the trusted CAs, starting with the one that currently signs.
     pub fn authorities(&self) -> Vec<PublicKey> {
-        self.now().authorities.clone()
+        self.state().authorities.clone()
     }
 
     /// Whether the CA of an open connection's peer is still trusted.
-    pub fn believes(&self, proven: &Proven) -> bool {
-        self.now().roots.roots.iter().any(|anchor| *proven.issuer == *anchor.subject)
+    pub fn believes(&self, peer: &AuthenticatedPeer) -> bool {
+        self.state().roots.roots.iter().any(|anchor| *peer.issuer == *anchor.subject)
     }
 
     /// A copy that later changes do not affect.
     pub(super) fn snapshot(&self) -> Self {
-        Self(Arc::new(Inner { clock: self.0.clock.clone(), now: RwLock::new(self.now().clone()) }))
+        Self(Arc::new(MemberCredentialsInner { clock: self.0.clock.clone(), state: RwLock::new(self.state().clone()) }))
     }
 
-    pub(super) fn shown(&self) -> Option<Shown> {
-        self.now().shown.clone()
+    pub(super) fn certificate_info(&self) -> Option<CertificateInfo> {
+        self.state().certificate_info.clone()
     }
 
     /// Checks a peer's certificate as a handshake does, except for the signature.
-    pub(super) fn verify(&self, peer: &Shown) -> Result<(), CertificateError> {
+    pub(super) fn verify(&self, peer: &CertificateInfo) -> Result<(), CertificateError> {
         match peer.expiry_ms.checked_sub(self.0.clock.agreed_ms()) {
             None => Err(CertificateError::Expired),
-            Some(left_ms) if left_ms > LIFETIME_MS + EARLY_MS => Err(CertificateError::NotValidYet),
-            Some(_) if self.believes(&peer.proven) => Ok(()),
+            Some(left_ms) if left_ms > LIFETIME_MS + BACKDATE_MS => Err(CertificateError::NotValidYet),
+            Some(_) if self.believes(&peer.peer) => Ok(()),
             Some(_) => Err(CertificateError::UnknownIssuer),
         }
     }
@@ -134,9 +140,9 @@ impl Credentials {
     ///
     /// # Errors
     /// When the cryptography fails.
-    pub fn issued(authority: &CertificateAuthority, identity: Identity, clock: &SharedClock) -> anyhow::Result<Self> {
-        let this = Self::new(authority.public(), clock.clone());
-        this.renew(authority, identity)?;
+    pub fn issued(ca: &CertificateAuthority, identity: MemberIdentity, clock: &SharedClock) -> anyhow::Result<Self> {
+        let this = Self::new(ca.public(), clock.clone());
+        this.renew(ca, identity)?;
         Ok(this)
     }
 
@@ -144,9 +150,9 @@ impl Credentials {
     ///
     /// # Errors
     /// When the cryptography fails.
-    pub fn renew(&self, authority: &CertificateAuthority, identity: Identity) -> anyhow::Result<()> {
+    pub fn renew(&self, ca: &CertificateAuthority, identity: MemberIdentity) -> anyhow::Result<()> {
         let (clock, seed) = (&self.0.clock, self.0.clock.random());
-        let certificate = authority.issue(identity, SigningKey::from_seed(&seed).public(), clock.agreed_ms())?;
+        let certificate = ca.issue(identity, SigningKey::from_seed(&seed).public(), clock.agreed_ms())?;
         self.show(certificate, &seed)
     }
 
@@ -158,9 +164,9 @@ impl Credentials {
         let key = PrivateKeyDer::Pkcs8(private_key(seed));
         let key =
             provider().key_provider.load_private_key(key).context("the certificate's private key cannot be used")?;
-        let shown = Shown::by(&certificate);
+        let certificate_info = CertificateInfo::parse(&certificate);
         let certified = Arc::new(CertifiedKey::new(vec![certificate], key));
-        self.change(|now| (now.own, now.shown) = (Some(certified), shown));
+        self.change(|state| (state.certified_key, state.certificate_info) = (Some(certified), certificate_info));
         Ok(())
     }
 
@@ -168,29 +174,29 @@ impl Credentials {
     /// such a change.
     #[doc(hidden)]
     pub fn generation(&self) -> u64 {
-        self.now().generation
+        self.state().generation
     }
 
     /// As [`Self::server`], but evaluated for each handshake, so that changes of the trusted CAs take effect.
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
-    pub fn meeting(&self, strangers: bool) -> anyhow::Result<Meeting> {
-        let kept = Mutex::new((self.generation(), self.server(strangers)?));
+    pub fn meeting(&self, allows_anonymous: bool) -> anyhow::Result<MemberTlsConfigSource> {
+        let cached = Mutex::new((self.generation(), self.server(allows_anonymous)?));
         let this = self.clone();
         Ok(Arc::new(move || {
-            let mut kept = kept.lock();
+            let mut cached = cached.lock();
             let generation = this.generation();
-            if kept.0 != generation {
-                match this.server(strangers) {
-                    Ok(config) => *kept = (generation, config),
+            if cached.0 != generation {
+                match this.server(allows_anonymous) {
+                    Ok(config) => *cached = (generation, config),
                     Err(error) => tracing::error!(
                         error = format!("{error:#}"),
                         "cannot update the trusted CAs of the TLS listener"
                     ),
                 }
             }
-            Arc::clone(&kept.1)
+            Arc::clone(&cached.1)
         }))
     }
 
@@ -199,14 +205,14 @@ impl Credentials {
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
-    pub fn server(&self, strangers: bool) -> anyhow::Result<Arc<ServerConfig>> {
-        let mut verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.now().roots), provider());
+    pub fn server(&self, allows_anonymous: bool) -> anyhow::Result<Arc<ServerConfig>> {
+        let mut verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.state().roots), provider());
         // The hints would reveal the names of the CAs to any client, and members do not need them.
         verifier = verifier.clear_root_hint_subjects();
-        if strangers {
+        if allows_anonymous {
             verifier = verifier.allow_unauthenticated();
         }
-        let time = Arc::new(Agreed(self.0.clock.clone()));
+        let time = Arc::new(CertificateClock(self.0.clock.clone()));
         let mut config = ServerConfig::builder_with_details(provider(), time)
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_client_cert_verifier(verifier.build()?)
@@ -220,11 +226,11 @@ impl Credentials {
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
-    pub fn client(&self, expected: Expected) -> anyhow::Result<ClientConfig> {
+    pub fn client(&self, expected: ExpectedPeer) -> anyhow::Result<ClientConfig> {
         let provider = provider();
-        let time = Arc::new(Agreed(self.0.clock.clone()));
+        let time = Arc::new(CertificateClock(self.0.clock.clone()));
         let verifier =
-            MemberVerifier { roots: Arc::clone(&self.now().roots), expected, provider: Arc::clone(&provider) };
+            MemberVerifier { roots: Arc::clone(&self.state().roots), expected, provider: Arc::clone(&provider) };
         let mut config = ClientConfig::builder_with_details(provider, time)
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .dangerous()
@@ -233,26 +239,26 @@ impl Credentials {
         config.resumption = Resumption::disabled();
         // SNI would reveal to an eavesdropper which member is called.
         config.enable_sni = false;
-        if let Expected::Member(Identity::FileServer(uuid)) = expected {
+        if let ExpectedPeer::Member(MemberIdentity::FileServer(uuid)) = expected {
             config.alpn_protocols = vec![b"http/1.1".to_vec(), route_name(uuid)];
         }
         Ok(config)
     }
 }
 
-impl ResolvesServerCert for Credentials {
+impl ResolvesServerCert for MemberCredentials {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.now().own.clone()
+        self.state().certified_key.clone()
     }
 }
 
-impl ResolvesClientCert for Credentials {
+impl ResolvesClientCert for MemberCredentials {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.now().own.clone()
+        self.state().certified_key.clone()
     }
 
     fn has_certs(&self) -> bool {
-        self.now().own.is_some()
+        self.state().certified_key.is_some()
     }
 }
 
@@ -261,7 +267,7 @@ impl ResolvesClientCert for Credentials {
 #[derive(Debug)]
 struct MemberVerifier {
     roots: Arc<RootCertStore>,
-    expected: Expected,
+    expected: ExpectedPeer,
     provider: Arc<CryptoProvider>,
 }
 
@@ -277,7 +283,7 @@ impl ServerCertVerifier for MemberVerifier {
         let parsed = ParsedCertificate::try_from(certificate)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;
-        match Identity::of(certificate) {
+        match MemberIdentity::of(certificate) {
             Some(identity) if self.expected.allows(identity) => Ok(ServerCertVerified::assertion()),
             Some(identity) => {
                 let presented = vec![identity.to_string()];

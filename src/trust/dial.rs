@@ -14,42 +14,47 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tower::ServiceExt;
 
-use super::credentials::Credentials;
-use super::identity::{Expected, Identity};
-use super::read_ahead::ReadAhead;
+use super::credentials::MemberCredentials;
+use super::identity::{ExpectedPeer, MemberIdentity};
+use super::read_ahead::ReadAheadStream;
 use super::reason::causes;
 
 /// Covers DNS, TCP and TLS. A read waits this long for a machine that is off before it tries another copy.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// When a second connection attempt starts beside the first. Linux repeats a lost SYN only after one second, which is too late
-/// for [`CONNECT_TIMEOUT`]. A quarter of that leaves time for the TLS handshake.
+/// When a second connection attempt starts beside the first. Linux repeats a lost SYN only after one second, which is
+/// too late for [`CONNECT_TIMEOUT`]. A quarter of that leaves time for the TLS handshake.
 const SECOND_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
-/// The idle time before the first TCP keepalive probe, and between probes. This and the next two are reqwest's defaults.
+/// The idle time before the first TCP keepalive probe, and between probes. This and the next two are reqwest's
+/// defaults.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const KEEPALIVE_PROBES: u32 = 3;
 /// How long data or probes may stay unacknowledged before the kernel closes the connection.
 #[cfg(target_os = "linux")]
 const USER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The most bytes that a connection between members encrypts for one system call. With rustls's default of 64 KiB, a download
-/// takes a tenth more CPU time. Only a connection whose peer has stopped reading holds this much.
+/// The most bytes that a connection between members encrypts for one system call. With rustls's default of 64 KiB, a
+/// download takes a tenth more CPU time. Only a connection whose peer has stopped reading holds this much.
 pub const MEMBER_SEND_BUFFER: usize = 256 * 1024;
 
 /// A mutually authenticated connection.
-pub(crate) type Stream = TokioIo<TlsStream<ReadAhead<TcpStream>>>;
+pub(crate) type MemberStream = TokioIo<TlsStream<ReadAheadStream<TcpStream>>>;
 
 /// Connects to the member at `https://host:port`. Also returns the `Host` header for requests.
 ///
 /// # Errors
 /// When the connection fails or times out, or the peer is not the member `to`.
-pub async fn dial(credentials: &Credentials, to: Identity, address: &str) -> Result<(Stream, HeaderValue), String> {
+pub async fn dial(
+    credentials: &MemberCredentials,
+    to: MemberIdentity,
+    address: &str,
+) -> Result<(MemberStream, HeaderValue), String> {
     let connect = async {
         let uri: Uri = address.parse()?;
         let host = HeaderValue::from_str(uri.authority().ok_or("the address has no host")?.as_str())?;
-        let tls = TlsConnector::from(Arc::new(credentials.client(Expected::Member(to))?));
+        let tls = TlsConnector::from(Arc::new(credentials.client(ExpectedPeer::Member(to))?));
         let stream = connect_tcp(uri).await?;
         // The server name is neither sent nor checked; the certificate must name the member.
-        let mut stream = tls.connect(ServerName::from(stream.peer_addr()?.ip()), ReadAhead::new(stream)).await?;
+        let mut stream = tls.connect(ServerName::from(stream.peer_addr()?.ip()), ReadAheadStream::new(stream)).await?;
         stream.get_mut().1.set_buffer_limit(Some(MEMBER_SEND_BUFFER));
         Ok::<_, Box<dyn Error + Send + Sync>>((TokioIo::new(stream), host))
     };

@@ -6,14 +6,14 @@ use rustls::CertificateError;
 
 /// As [`describe_http_error`](crate::describe_http_error), for a server that has no certificate of this cluster.
 /// `ca_setting` names the setting that adds a trusted CA.
-pub fn why_external(error: &reqwest::Error, ca_setting: &str) -> String {
+pub fn describe_external_error(error: &reqwest::Error, ca_setting: &str) -> String {
     match certificate_error(error) {
         Some(CertificateError::UnknownIssuer | CertificateError::BadSignature) => format!(
             "its certificate is not trusted: set {ca_setting} to the certificate of its CA or, for a public CA, install \
              the package ca-certificates"
         ),
         Some(other) => format!("its certificate is not valid: {other}"),
-        None => crate::why(error),
+        None => crate::describe_http_error(error),
     }
 }
 

@@ -10,31 +10,31 @@ use reqwest::{IntoUrl, RequestBuilder, Response};
 use serde::Serialize;
 
 use super::crypto::http;
-use super::identity::Identity;
-use super::pool::{Pool, PostError};
-use super::reason::{causes, why};
-use super::simulated::{self, Caller};
-use super::users::distrust;
+use super::identity::MemberIdentity;
+use super::pool::{ConnectionPool, PostError};
+use super::reason::{causes, describe_http_error};
+use super::simulated::{self, SimulatedCaller};
+use super::users::describe_tls_error;
 use ringmaster_types::simulation::IS_POSSIBLE;
 
 /// Creates requests. A clone shares the connections.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
     client: reqwest::Client,
-    route: Route,
+    transport: HttpTransport,
 }
 
 #[derive(Clone, Debug)]
-enum Route {
+enum HttpTransport {
     Sockets,
-    Pooled(Pool, Identity),
+    Pooled(ConnectionPool, MemberIdentity),
     /// Users have no certificate.
-    Simulated(Option<Caller>),
+    Simulated(Option<SimulatedCaller>),
 }
 
 impl From<reqwest::Client> for HttpClient {
     fn from(client: reqwest::Client) -> Self {
-        Self { client, route: Route::Sockets }
+        Self { client, transport: HttpTransport::Sockets }
     }
 }
 
@@ -44,15 +44,15 @@ impl HttpClient {
         Self::simulated_as(None)
     }
 
-    pub(super) fn simulated_as(caller: Option<Caller>) -> Self {
+    pub(super) fn simulated_as(caller: Option<SimulatedCaller>) -> Self {
         // reqwest cannot build a request without a client. This one never connects.
         static BUILDER: OnceLock<reqwest::Client> = OnceLock::new();
         let client = BUILDER.get_or_init(|| http().build().expect("a client without options is valid")).clone();
-        Self { client, route: Route::Simulated(caller) }
+        Self { client, transport: HttpTransport::Simulated(caller) }
     }
 
     pub fn request(&self, method: Method, url: impl IntoUrl) -> HttpRequest {
-        HttpRequest { builder: self.client.request(method, url), route: self.route.clone() }
+        HttpRequest { builder: self.client.request(method, url), transport: self.transport.clone() }
     }
 
     pub fn get(&self, url: impl IntoUrl) -> HttpRequest {
@@ -69,12 +69,12 @@ impl HttpClient {
 #[must_use]
 pub struct HttpRequest {
     builder: RequestBuilder,
-    route: Route,
+    transport: HttpTransport,
 }
 
 impl HttpRequest {
     fn with(self, change: impl FnOnce(RequestBuilder) -> RequestBuilder) -> Self {
-        Self { builder: change(self.builder), route: self.route }
+        Self { builder: change(self.builder), transport: self.transport }
     }
 
     pub fn header<K, V>(self, name: K, value: V) -> Self
@@ -110,34 +110,35 @@ impl HttpRequest {
         self.with(|builder| builder.timeout(timeout))
     }
 
-    /// Uses a connection of `pool` to the member `to`, which is faster for large bodies. No timeout applies after connecting.
-    pub fn via(self, pool: &Pool, to: Identity) -> Self {
-        match self.route {
-            Route::Simulated(_) => self,
-            _ => Self { route: Route::Pooled(pool.clone(), to), ..self },
+    /// Uses a connection of `pool` to the member `to`, which is faster for large bodies. No timeout applies after
+    /// connecting.
+    pub fn via(self, pool: &ConnectionPool, to: MemberIdentity) -> Self {
+        match self.transport {
+            HttpTransport::Simulated(_) => self,
+            _ => Self { transport: HttpTransport::Pooled(pool.clone(), to), ..self },
         }
     }
 
     /// # Errors
     /// When no response arrives. A response with any status is not an error.
-    pub async fn send(self) -> Result<Response, SendError> {
-        match self.route {
-            Route::Simulated(caller) if IS_POSSIBLE => Box::pin(send_simulated(self.builder, caller)).await,
-            Route::Pooled(pool, to) => {
+    pub async fn send(self) -> Result<Response, HttpSendError> {
+        match self.transport {
+            HttpTransport::Simulated(caller) if IS_POSSIBLE => Box::pin(send_simulated(self.builder, caller)).await,
+            HttpTransport::Pooled(pool, to) => {
                 let response = Box::pin(pool.stream(to, self.builder.build()?.try_into()?)).await;
-                Ok(response.map_err(|error| SendError(Cause::Pooled(error)))?.into())
+                Ok(response.map_err(|error| HttpSendError(HttpSendErrorCause::Pooled(error)))?.into())
             }
             _ => Ok(self.builder.send().await?),
         }
     }
 }
 
-async fn send_simulated(builder: RequestBuilder, caller: Option<Caller>) -> Result<Response, SendError> {
+async fn send_simulated(builder: RequestBuilder, caller: Option<SimulatedCaller>) -> Result<Response, HttpSendError> {
     use reqwest::ResponseBuilderExt as _;
     let request = builder.build()?;
     let (url, timeout) = (request.url().clone(), request.timeout().copied());
     let response = simulated::exchange(request.try_into()?, caller, timeout).await;
-    let (head, body) = response.map_err(|error| SendError(Cause::Simulated(error)))?.into_parts();
+    let (head, body) = response.map_err(|error| HttpSendError(HttpSendErrorCause::Simulated(error)))?.into_parts();
     let response = http::Response::builder().status(head.status).url(url).body(reqwest::Body::wrap(body));
     let mut response = response.expect("the status is valid");
     *response.headers_mut() = head.headers;
@@ -146,28 +147,28 @@ async fn send_simulated(builder: RequestBuilder, caller: Option<Caller>) -> Resu
 
 /// The reason why a request got no complete response. It is displayed as by [`describe_http_error`].
 #[derive(Debug)]
-pub struct SendError(Cause);
+pub struct HttpSendError(HttpSendErrorCause);
 
 #[derive(Debug)]
-enum Cause {
+enum HttpSendErrorCause {
     Sockets(reqwest::Error),
     Pooled(PostError),
     Simulated(io::Error),
 }
 
-impl From<reqwest::Error> for SendError {
+impl From<reqwest::Error> for HttpSendError {
     fn from(error: reqwest::Error) -> Self {
-        Self(Cause::Sockets(error))
+        Self(HttpSendErrorCause::Sockets(error))
     }
 }
 
-impl SendError {
+impl HttpSendError {
     /// Whether no connection was made, so that the request was certainly not delivered.
     pub fn is_connect(&self) -> bool {
         match &self.0 {
-            Cause::Sockets(error) => error.is_connect(),
-            Cause::Pooled(error) => error.is_connect,
-            Cause::Simulated(error) => {
+            HttpSendErrorCause::Sockets(error) => error.is_connect(),
+            HttpSendErrorCause::Pooled(error) => error.is_connect,
+            HttpSendErrorCause::Simulated(error) => {
                 matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable)
             }
         }
@@ -175,26 +176,26 @@ impl SendError {
 
     pub fn is_timeout(&self) -> bool {
         match &self.0 {
-            Cause::Sockets(error) => error.is_timeout(),
-            Cause::Pooled(_) => false,
-            Cause::Simulated(error) => error.kind() == io::ErrorKind::TimedOut,
+            HttpSendErrorCause::Sockets(error) => error.is_timeout(),
+            HttpSendErrorCause::Pooled(_) => false,
+            HttpSendErrorCause::Simulated(error) => error.kind() == io::ErrorKind::TimedOut,
         }
     }
 
     /// As [`describe_tls_error`].
-    pub fn distrust(&self) -> Option<String> {
+    pub fn tls_error(&self) -> Option<String> {
         match &self.0 {
-            Cause::Sockets(error) => distrust(error),
-            Cause::Pooled(_) | Cause::Simulated(_) => None,
+            HttpSendErrorCause::Sockets(error) => describe_tls_error(error),
+            HttpSendErrorCause::Pooled(_) | HttpSendErrorCause::Simulated(_) => None,
         }
     }
 
     /// The innermost cause. It never contains the URL, which may hold a ticket.
     pub fn root_cause(self) -> String {
         let error: Box<dyn Error> = match self.0 {
-            Cause::Sockets(error) => Box::new(error.without_url()),
-            Cause::Pooled(error) => Box::new(error),
-            Cause::Simulated(error) => Box::new(error),
+            HttpSendErrorCause::Sockets(error) => Box::new(error.without_url()),
+            HttpSendErrorCause::Pooled(error) => Box::new(error),
+            HttpSendErrorCause::Simulated(error) => Box::new(error),
         };
         let mut innermost = &*error;
         while let Some(source) = innermost.source() {
@@ -204,14 +205,14 @@ impl SendError {
     }
 }
 
-impl fmt::Display for SendError {
+impl fmt::Display for HttpSendError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match &self.0 {
-            Cause::Sockets(error) => why(error),
-            Cause::Pooled(error) => error.to_string(),
-            Cause::Simulated(error) => causes(error),
+            HttpSendErrorCause::Sockets(error) => describe_http_error(error),
+            HttpSendErrorCause::Pooled(error) => error.to_string(),
+            HttpSendErrorCause::Simulated(error) => causes(error),
         })
     }
 }
 
-impl Error for SendError {}
+impl Error for HttpSendError {}

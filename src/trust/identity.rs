@@ -20,7 +20,7 @@ const OPERATOR: &str = "operator";
 /// A cluster member and its role. It is encoded as a certificate's only DNS name, so that the usual name check
 /// (RFC 6125) verifies both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Identity {
+pub enum MemberIdentity {
     Directory(NodeId),
     FileServer(ServerUuid),
     /// A service that queries whether locks are held.
@@ -29,7 +29,7 @@ pub enum Identity {
     Operator,
 }
 
-impl Identity {
+impl MemberIdentity {
     /// Extracts the identity from a verified certificate. Returns `None` if it is not a member's certificate.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let certificate = EndEntityCert::try_from(certificate).ok()?;
@@ -63,7 +63,7 @@ impl Identity {
     }
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for MemberIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Directory(id) => write!(f, "{}{DIRECTORY}{DOMAIN}", id.0),
@@ -76,18 +76,18 @@ impl fmt::Display for Identity {
 
 /// The verified identity and public key of a connection's peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Proven {
-    pub identity: Identity,
+pub struct AuthenticatedPeer {
+    pub identity: MemberIdentity,
     pub key: PublicKey,
     /// The name of the issuing CA. [`MemberCredentials::believes`](super::MemberCredentials::believes) checks that the
     /// CA is still trusted, because a connection may outlive it.
     pub(super) issuer: Arc<[u8]>,
 }
 
-impl Proven {
+impl AuthenticatedPeer {
     /// Extracts the peer from a verified certificate. Returns `None` if it is not a member's certificate.
     pub fn by(certificate: &CertificateDer<'_>) -> Option<Self> {
-        let identity = Identity::of(certificate)?;
+        let identity = MemberIdentity::of(certificate)?;
         let certificate = EndEntityCert::try_from(certificate).ok()?;
         let info = certificate.subject_public_key_info();
         let key = info.as_ref().last_chunk::<32>()?;
@@ -101,18 +101,18 @@ impl Proven {
 
 /// The peer that an outgoing connection must reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Expected {
+pub enum ExpectedPeer {
     /// This member and no other.
-    Member(Identity),
+    Member(MemberIdentity),
     /// Any directory node, for callers that know only an address.
     AnyDirectory,
 }
 
-impl Expected {
-    pub(super) fn allows(self, identity: Identity) -> bool {
+impl ExpectedPeer {
+    pub(super) fn allows(self, identity: MemberIdentity) -> bool {
         match self {
             Self::Member(expected) => expected == identity,
-            Self::AnyDirectory => matches!(identity, Identity::Directory(_)),
+            Self::AnyDirectory => matches!(identity, MemberIdentity::Directory(_)),
         }
     }
 }
@@ -127,35 +127,35 @@ mod tests {
     #[test]
     fn each_member_has_one_name() {
         let all = [
-            Identity::Directory(NodeId(3)),
-            Identity::FileServer(ServerUuid(7)),
-            Identity::LockService,
-            Identity::Operator,
+            MemberIdentity::Directory(NodeId(3)),
+            MemberIdentity::FileServer(ServerUuid(7)),
+            MemberIdentity::LockService,
+            MemberIdentity::Operator,
         ];
         for identity in all {
             let name = identity.to_string();
-            assert_eq!(Identity::parse(&name), Some(identity), "{name}");
+            assert_eq!(MemberIdentity::parse(&name), Some(identity), "{name}");
             assert!(name.split('.').all(|label| !label.is_empty() && label.len() <= 63), "{name}");
         }
         for name in
             ["", "03.directory.ringmaster.internal", "operator.ringmaster.internal.", "x.operator.ringmaster.internal"]
         {
-            assert_eq!(Identity::parse(name), None, "{name}");
+            assert_eq!(MemberIdentity::parse(name), None, "{name}");
         }
     }
 
     #[test]
-    fn names_and_certificates_that_are_bent() {
+    fn fuzz_names_and_certificates() {
         let authority =
             super::super::CertificateAuthority::new(&ClusterSecret::from_bytes([7; 32])).expect("an authority");
         let key = SigningKey::from_seed(&[8; 32]).public();
-        let identity = Identity::FileServer(ServerUuid(7));
+        let identity = MemberIdentity::FileServer(ServerUuid(7));
         let certificate = authority.issue(identity, key, 1_800_000_000_000).expect("a certificate");
         let name = identity.to_string();
         try_bytes(&[&certificate[..], name.as_bytes()], |bytes| {
-            let _ = Proven::by(&CertificateDer::from(bytes));
+            let _ = AuthenticatedPeer::by(&CertificateDer::from(bytes));
             if let Ok(name) = std::str::from_utf8(bytes)
-                && let Some(identity) = Identity::parse(name)
+                && let Some(identity) = MemberIdentity::parse(name)
             {
                 assert_eq!(identity.to_string(), name);
             }

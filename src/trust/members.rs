@@ -7,49 +7,49 @@ use std::sync::Arc;
 use anyhow::Context;
 use parking_lot::Mutex;
 
-use super::credentials::Credentials;
+use super::credentials::MemberCredentials;
 use super::crypto::http;
 use super::http_client::HttpClient;
-use super::identity::{Expected, Identity};
-use super::simulated::Caller;
+use super::identity::{ExpectedPeer, MemberIdentity};
+use super::simulated::SimulatedCaller;
 use ringmaster_platform::host;
 
 /// More than a cluster has members. The cache is cleared at this size.
-const MOST: usize = 16_384;
+const MAX_CLIENTS: usize = 16_384;
 
 /// One HTTP client per member, so that a connection to one member is never reused for another. Clones share the
 /// clients.
 #[derive(Clone)]
-pub struct Members(Arc<Inner>);
+pub struct MemberClients(Arc<MemberClientsInner>);
 
-struct Inner {
-    credentials: Credentials,
+struct MemberClientsInner {
+    credentials: MemberCredentials,
     build: Box<dyn Fn(reqwest::ClientBuilder) -> reqwest::ClientBuilder + Send + Sync>,
-    clients: Mutex<Clients>,
+    clients: Mutex<HttpClientCache>,
 }
 
 #[derive(Default)]
-struct Clients {
+struct HttpClientCache {
     /// The generation of the credentials that the clients use.
     generation: u64,
-    known: HashMap<Expected, reqwest::Client>,
+    by_peer: HashMap<ExpectedPeer, reqwest::Client>,
 }
 
-impl Members {
+impl MemberClients {
     /// `build` adds timeouts and pool settings to the builder from [`http()`].
     pub fn new(
-        credentials: Credentials,
+        credentials: MemberCredentials,
         build: impl Fn(reqwest::ClientBuilder) -> reqwest::ClientBuilder + Send + Sync + 'static,
     ) -> Self {
-        Self(Arc::new(Inner { credentials, build: Box::new(build), clients: Mutex::default() }))
+        Self(Arc::new(MemberClientsInner { credentials, build: Box::new(build), clients: Mutex::default() }))
     }
 
     /// The client for this member.
     ///
     /// # Errors
     /// When the system's resources do not allow a client.
-    pub fn member(&self, identity: Identity) -> anyhow::Result<reqwest::Client> {
-        self.of(Expected::Member(identity))
+    pub fn member(&self, identity: MemberIdentity) -> anyhow::Result<reqwest::Client> {
+        self.of(ExpectedPeer::Member(identity))
     }
 
     /// As [`Self::of`], but it also works in a simulated process.
@@ -57,9 +57,9 @@ impl Members {
     /// # Errors
     /// As [`Self::member`].
     #[doc(hidden)]
-    pub fn client(&self, expected: Expected) -> anyhow::Result<HttpClient> {
+    pub fn client(&self, expected: ExpectedPeer) -> anyhow::Result<HttpClient> {
         if host::is_simulated() {
-            return Ok(HttpClient::simulated_as(Some(Caller::new(&self.0.credentials, expected))));
+            return Ok(HttpClient::simulated_as(Some(SimulatedCaller::new(&self.0.credentials, expected))));
         }
         self.of(expected).map(HttpClient::from)
     }
@@ -68,14 +68,14 @@ impl Members {
     ///
     /// # Errors
     /// As [`Self::member`].
-    pub fn of(&self, expected: Expected) -> anyhow::Result<reqwest::Client> {
+    pub fn of(&self, expected: ExpectedPeer) -> anyhow::Result<reqwest::Client> {
         let mut clients = self.0.clients.lock();
         let generation = self.0.credentials.generation();
         if clients.generation != generation {
             // Pooled connections use the old certificate, or none. Their requests in flight continue.
-            *clients = Clients { generation, known: HashMap::new() };
+            *clients = HttpClientCache { generation, by_peer: HashMap::new() };
         }
-        if let Some(client) = clients.known.get(&expected) {
+        if let Some(client) = clients.by_peer.get(&expected) {
             return Ok(client.clone());
         }
         let tls = self.0.credentials.client(expected)?;
@@ -83,15 +83,15 @@ impl Members {
             .tls_backend_preconfigured(tls)
             .build()
             .context("cannot create an HTTP client")?;
-        if clients.known.len() >= MOST {
-            clients.known.clear();
+        if clients.by_peer.len() >= MAX_CLIENTS {
+            clients.by_peer.clear();
         }
-        clients.known.insert(expected, client.clone());
+        clients.by_peer.insert(expected, client.clone());
         Ok(client)
     }
 }
 
-impl fmt::Debug for Members {
+impl fmt::Debug for MemberClients {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Members").finish_non_exhaustive()
     }

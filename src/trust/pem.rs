@@ -20,9 +20,9 @@ fn block(label: &str, der: &[u8]) -> String {
     let mut lines: Vec<&str> = Vec::new();
     let mut rest = text.as_str();
     while !rest.is_empty() {
-        let (line, behind) = rest.split_at(rest.len().min(64));
+        let (line, tail) = rest.split_at(rest.len().min(64));
         lines.push(line);
-        rest = behind;
+        rest = tail;
     }
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }

@@ -24,22 +24,22 @@ use tokio::task::JoinHandle;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::streamed::Streamed;
-use super::credentials::Credentials;
-use super::dial::{Stream, dial};
-use super::identity::{Expected, Identity};
+use self::streamed::PooledResponseBody;
+use super::credentials::MemberCredentials;
+use super::dial::{MemberStream, dial};
+use super::identity::{ExpectedPeer, MemberIdentity};
 use super::reason::causes;
-use super::simulated::{self, Caller};
+use super::simulated::{self, SimulatedCaller};
 use ringmaster_platform::{host, task};
 
 /// Shorter than the server's idle timeout, so that the client closes the connection first.
-const IDLE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A POST request to a member, with a buffered body.
 #[derive(Debug)]
-pub struct Post<'a> {
+pub struct PostRequest<'a> {
     /// The member that must respond.
-    pub to: Identity,
+    pub to: MemberIdentity,
     /// `https://host:port`
     pub address: &'a str,
     pub path: &'static str,
@@ -68,64 +68,64 @@ impl PostError {
 
 /// Idle connections to members. Clones share them.
 #[derive(Clone)]
-pub struct Pool(Arc<Inner>);
+pub struct ConnectionPool(Arc<ConnectionPoolInner>);
 
-struct Inner {
-    credentials: Credentials,
+struct ConnectionPoolInner {
+    credentials: MemberCredentials,
     max_idle: usize,
-    idle: Mutex<Idle>,
+    idle: Mutex<IdleConnections>,
 }
 
 #[derive(Default)]
-struct Idle {
+struct IdleConnections {
     /// The connections to each member, with the most recently used last.
     #[expect(clippy::vec_box, reason = "a connection has kilobytes, and is moved twice for each call")]
-    connections: HashMap<Identity, Vec<Box<Connection>>>,
+    connections: HashMap<MemberIdentity, Vec<Box<PooledConnection>>>,
     /// The task that closes expired connections.
     sweeper: Option<JoinHandle<()>>,
 }
 
-struct Connection {
+struct PooledConnection {
     sender: http1::SendRequest<reqwest::Body>,
     /// `None` once the connection has ended.
-    driver: Option<http1::Connection<Stream, reqwest::Body>>,
+    driver: Option<http1::Connection<MemberStream, reqwest::Body>>,
     address: String,
     host: HeaderValue,
     /// The generation of the credentials that were used in the handshake.
     generation: u64,
-    used: Instant,
+    last_used: Instant,
 }
 
-impl Pool {
+impl ConnectionPool {
     /// Creates a pool that keeps up to `max_idle` idle connections per member.
-    pub fn new(credentials: Credentials, max_idle: usize) -> Self {
-        Self(Arc::new(Inner { credentials, max_idle, idle: Mutex::default() }))
+    pub fn new(credentials: MemberCredentials, max_idle: usize) -> Self {
+        Self(Arc::new(ConnectionPoolInner { credentials, max_idle, idle: Mutex::default() }))
     }
 
     /// Sends a request without retries. Dropping the future closes its connection.
     ///
     /// # Errors
     /// When no complete response arrives in time. An HTTP error status is not an error.
-    pub async fn post(&self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
-        let (to, patience) = (post.to, post.timeout);
+    pub async fn post(&self, post: PostRequest<'_>) -> Result<Response<Bytes>, PostError> {
+        let (to, time_limit) = (post.to, post.timeout);
         let call = async {
             if host::is_simulated() {
                 return Box::pin(self.post_simulated(post)).await;
             }
             let mut connection = self.connection(to, post.address).await?;
-            let answer = connection.exchange(post).await?;
-            self.keep(to, connection);
-            Ok(answer)
+            let response = connection.exchange(post).await?;
+            self.release(to, connection);
+            Ok(response)
         };
-        timeout(patience, call)
+        timeout(time_limit, call)
             .await
-            .unwrap_or_else(|_| Err(PostError::new(format!("no response within {patience:.1?}"))))
+            .unwrap_or_else(|_| Err(PostError::new(format!("no response within {time_limit:.1?}"))))
     }
 
     /// Sends a request with an absolute URL, once. Both bodies are streamed, and the caller limits the time.
     pub(super) async fn stream(
         &self,
-        to: Identity,
+        to: MemberIdentity,
         mut request: Request<reqwest::Body>,
     ) -> Result<Response<reqwest::Body>, PostError> {
         let url = std::mem::take(request.uri_mut()).into_parts();
@@ -134,10 +134,10 @@ impl Pool {
         let mut connection = self.connection(to, &format!("https://{authority}")).await?;
         let response = connection.send(request);
         let response = connection.drive(response).await?;
-        Ok(response.map(|body| reqwest::Body::wrap(Streamed::new(body, connection, self.clone(), to))))
+        Ok(response.map(|body| reqwest::Body::wrap(PooledResponseBody::new(body, connection, self.clone(), to))))
     }
 
-    async fn connection(&self, to: Identity, address: &str) -> Result<Box<Connection>, PostError> {
+    async fn connection(&self, to: MemberIdentity, address: &str) -> Result<Box<PooledConnection>, PostError> {
         match self.take(to, address) {
             Some(connection) => Ok(connection),
             None => {
@@ -146,16 +146,16 @@ impl Pool {
         }
     }
 
-    async fn post_simulated(&self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
+    async fn post_simulated(&self, post: PostRequest<'_>) -> Result<Response<Bytes>, PostError> {
         let request = Request::post([post.address.trim_end_matches('/'), post.path].concat());
         let mut request = request.body(Full::new(post.body)).map_err(|error| PostError::new(causes(&error)))?;
         *request.headers_mut() = post.headers;
-        let caller = Caller::new(&self.0.credentials, Expected::Member(post.to));
+        let caller = SimulatedCaller::new(&self.0.credentials, ExpectedPeer::Member(post.to));
         let response = simulated::exchange(request, Some(caller), None).await;
         collect(response.map_err(|error| PostError::new(causes(&error)))?, post.max_answer).await
     }
 
-    fn take(&self, to: Identity, address: &str) -> Option<Box<Connection>> {
+    fn take(&self, to: MemberIdentity, address: &str) -> Option<Box<PooledConnection>> {
         let generation = self.0.credentials.generation();
         loop {
             let mut connection = self.0.idle().connections.get_mut(&to)?.pop()?;
@@ -165,33 +165,33 @@ impl Pool {
         }
     }
 
-    fn keep(&self, to: Identity, mut connection: Box<Connection>) {
-        connection.used = Instant::now();
+    fn release(&self, to: MemberIdentity, mut connection: Box<PooledConnection>) {
+        connection.last_used = Instant::now();
         let mut idle = self.0.idle();
-        let kept = idle.connections.entry(to).or_default();
-        if kept.len() < self.0.max_idle {
-            kept.push(connection);
+        let pooled = idle.connections.entry(to).or_default();
+        if pooled.len() < self.0.max_idle {
+            pooled.push(connection);
         }
         idle.sweeper.get_or_insert_with(|| task::spawn(sweep(Arc::downgrade(&self.0))));
     }
 
-    async fn connect(&self, to: Identity, address: &str) -> Result<Box<Connection>, String> {
+    async fn connect(&self, to: MemberIdentity, address: &str) -> Result<Box<PooledConnection>, String> {
         let generation = self.0.credentials.generation();
         let (stream, host) = dial(&self.0.credentials, to, address).await?;
         let (sender, driver) = http1::handshake(stream).await.map_err(|error| causes(&error))?;
         let (driver, address) = (Some(driver), address.to_owned());
-        Ok(Box::new(Connection { sender, driver, address, host, generation, used: Instant::now() }))
+        Ok(Box::new(PooledConnection { sender, driver, address, host, generation, last_used: Instant::now() }))
     }
 }
 
-impl fmt::Debug for Pool {
+impl fmt::Debug for ConnectionPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pool").finish_non_exhaustive()
     }
 }
 
-impl Inner {
-    fn idle(&self) -> MutexGuard<'_, Idle> {
+impl ConnectionPoolInner {
+    fn idle(&self) -> MutexGuard<'_, IdleConnections> {
         self.idle.lock()
     }
 }
@@ -205,20 +205,20 @@ where
     Ok(Response::from_parts(head, body.map_err(|error| PostError::new(causes(&*error)))?.to_bytes()))
 }
 
-async fn sweep(pool: Weak<Inner>) {
+async fn sweep(pool: Weak<ConnectionPoolInner>) {
     loop {
-        sleep(IDLE / 4).await;
+        sleep(IDLE_TIMEOUT / 4).await;
         let Some(pool) = pool.upgrade() else { return };
-        pool.idle().connections.retain(|_, kept| {
-            kept.retain_mut(|connection| connection.is_usable());
-            !kept.is_empty()
+        pool.idle().connections.retain(|_, pooled| {
+            pooled.retain_mut(|connection| connection.is_usable());
+            !pooled.is_empty()
         });
     }
 }
 
-impl Connection {
+impl PooledConnection {
     fn is_usable(&mut self) -> bool {
-        self.is_ready() && self.used.elapsed() < IDLE
+        self.is_ready() && self.last_used.elapsed() < IDLE_TIMEOUT
     }
 
     /// Nothing drives the connection between calls, so this is where it notices that the peer has closed it.
@@ -227,7 +227,7 @@ impl Connection {
         is_open && self.sender.is_ready()
     }
 
-    async fn exchange(&mut self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
+    async fn exchange(&mut self, post: PostRequest<'_>) -> Result<Response<Bytes>, PostError> {
         let mut request = Request::new(post.body.into());
         *request.method_mut() = Method::POST;
         *request.uri_mut() = Uri::from_static(post.path);

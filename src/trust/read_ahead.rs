@@ -12,20 +12,20 @@ use tokio_util::io::poll_read_buf;
 const CAPACITY: usize = 64 * 1024;
 
 /// Reads ahead while data arrives in bulk. A connection that waits for data, or gets small requests, has no buffer.
-pub struct ReadAhead<S> {
+pub struct ReadAheadStream<S> {
     stream: S,
     buffer: BytesMut,
     /// The last read filled the caller's buffer, so more data is probably waiting.
     is_bulk: bool,
 }
 
-impl<S> ReadAhead<S> {
+impl<S> ReadAheadStream<S> {
     pub fn new(stream: S) -> Self {
         Self { stream, buffer: BytesMut::new(), is_bulk: false }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for ReadAhead<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ReadAheadStream<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let Self { stream, buffer, is_bulk } = self.get_mut();
         if buffer.is_empty() {
@@ -46,7 +46,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ReadAhead<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for ReadAhead<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ReadAheadStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
@@ -82,7 +82,7 @@ mod tests {
     #[tokio::test]
     async fn passes_every_byte_on_and_holds_no_buffer_while_it_waits() {
         let (mut client, server) = duplex(4 * CAPACITY);
-        let (mut server, mut piece) = (ReadAhead::new(server), [0; 4096]);
+        let (mut server, mut piece) = (ReadAheadStream::new(server), [0; 4096]);
         for size in [1, 4096, 3 * CAPACITY + 5, 10, CAPACITY, 4097] {
             let sent: Vec<u8> = (0..size).map(|at| (at % 251) as u8).collect();
             client.write_all(&sent).await.expect("there is room");

@@ -15,12 +15,12 @@ use ringmaster_protocol::signature::SigningKey;
 use ringmaster_types::{NodeId, ServerUuid};
 
 const NOW: u64 = 1_800_000_000_000;
-const NODE: Identity = Identity::Directory(NodeId(1));
-const SERVER: Identity = Identity::FileServer(ServerUuid(5));
+const NODE: MemberIdentity = MemberIdentity::Directory(NodeId(1));
+const SERVER: MemberIdentity = MemberIdentity::FileServer(ServerUuid(5));
 
-struct Fixed(u64);
+struct FixedClock(u64);
 
-impl Clock for Fixed {
+impl Clock for FixedClock {
     fn monotonic(&self) -> Duration {
         Duration::ZERO
     }
@@ -39,87 +39,98 @@ fn authority(secret: u8) -> CertificateAuthority {
 /// Credentials that trust the CA `trusted`, with a certificate for `identity` from `signer` and a clock that shows
 /// `now`.
 fn member(
-    identity: Identity,
+    identity: MemberIdentity,
     signer: &CertificateAuthority,
-    believed: &CertificateAuthority,
-    made: u64,
+    trusted: &CertificateAuthority,
+    issued_at: u64,
     now: u64,
-) -> Credentials {
+) -> MemberCredentials {
     let seed = [identity.to_string().len() as u8; 32];
-    let credentials = Credentials::new(believed.public(), SharedClock::new(Fixed(now)));
-    let certificate = signer.issue(identity, SigningKey::from_seed(&seed).public(), made).expect("issued");
+    let credentials = MemberCredentials::new(trusted.public(), SharedClock::new(FixedClock(now)));
+    let certificate = signer.issue(identity, SigningKey::from_seed(&seed).public(), issued_at).expect("issued");
     credentials.show(certificate, &seed).expect("a key for it");
     credentials
 }
 
 /// The client's identity as the server sees it, or an error if the handshake fails.
-async fn meet(
-    server: &Credentials,
-    strangers: bool,
-    client: &Credentials,
-    expected: Expected,
-) -> Result<Option<Identity>, ()> {
+async fn handshake(
+    server: &MemberCredentials,
+    allows_anonymous: bool,
+    client: &MemberCredentials,
+    expected: ExpectedPeer,
+) -> Result<Option<MemberIdentity>, ()> {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
-    let acceptor = TlsAcceptor::from(server.server(strangers).expect("a configuration"));
-    let taking = tokio::spawn(async move {
+    let acceptor = TlsAcceptor::from(server.server(allows_anonymous).expect("a configuration"));
+    let accepting = tokio::spawn(async move {
         let (stream, _) = listener.accept().await.expect("somebody comes");
         let mut stream = acceptor.accept(stream).await.ok()?;
-        let seen = stream.get_ref().1.peer_certificates().and_then(|chain| Identity::of(&chain[0]));
+        let seen = stream.get_ref().1.peer_certificates().and_then(|chain| MemberIdentity::of(&chain[0]));
         stream.write_all(b"x").await.ok()?;
         Some(seen)
     });
     let connector = TlsConnector::from(Arc::new(client.client(expected).expect("a configuration")));
     let stream = TcpStream::connect(address).await.expect("it listens");
-    let answered = async {
+    let response = async {
         let name = address.ip().into();
         let mut stream = connector.connect(name, stream).await.ok()?;
         // The server's refusal comes after the client's side of the handshake.
         stream.read_u8().await.ok()
     };
-    let answered = answered.await;
-    let seen = taking.await.expect("no panic");
-    answered.and(seen).ok_or(())
+    let response = response.await;
+    let seen = accepting.await.expect("no panic");
+    response.and(seen).ok_or(())
 }
 
 #[tokio::test]
-async fn members_know_one_another() {
+async fn members_authenticate_each_other() {
     let ours = authority(1);
     let (node, server) = (member(NODE, &ours, &ours, NOW, NOW), member(SERVER, &ours, &ours, NOW, NOW));
-    assert_eq!(meet(&node, false, &server, Expected::Member(NODE)).await, Ok(Some(SERVER)));
-    assert_eq!(meet(&node, false, &server, Expected::AnyDirectory).await, Ok(Some(SERVER)));
-    assert_eq!(meet(&server, false, &node, Expected::Member(SERVER)).await, Ok(Some(NODE)));
+    assert_eq!(handshake(&node, false, &server, ExpectedPeer::Member(NODE)).await, Ok(Some(SERVER)));
+    assert_eq!(handshake(&node, false, &server, ExpectedPeer::AnyDirectory).await, Ok(Some(SERVER)));
+    assert_eq!(handshake(&server, false, &node, ExpectedPeer::Member(SERVER)).await, Ok(Some(NODE)));
     // The same secret at two nodes makes the same authority.
-    let other = member(Identity::Directory(NodeId(2)), &authority(1), &authority(1), NOW, NOW);
-    assert_eq!(meet(&node, false, &other, Expected::Member(NODE)).await, Ok(Some(Identity::Directory(NodeId(2)))));
+    let other = member(MemberIdentity::Directory(NodeId(2)), &authority(1), &authority(1), NOW, NOW);
+    assert_eq!(
+        handshake(&node, false, &other, ExpectedPeer::Member(NODE)).await,
+        Ok(Some(MemberIdentity::Directory(NodeId(2))))
+    );
 }
 
 #[tokio::test]
-async fn nobody_else_is_believed() {
+async fn rejects_untrusted_peers() {
     let (ours, theirs) = (authority(1), authority(2));
     let node = member(NODE, &ours, &ours, NOW, NOW);
     let server = member(SERVER, &ours, &ours, NOW, NOW);
     let foreign = member(SERVER, &theirs, &ours, NOW, NOW);
     let liar = member(NODE, &theirs, &ours, NOW, NOW);
-    let nobody = Credentials::new(ours.public(), SharedClock::new(Fixed(NOW)));
-    assert_eq!(meet(&node, false, &foreign, Expected::Member(NODE)).await, Err(()), "a certificate of another cluster");
-    assert_eq!(meet(&liar, false, &server, Expected::Member(NODE)).await, Err(()), "an answer of another cluster");
-    assert_eq!(meet(&server, false, &node, Expected::Member(NODE)).await, Err(()), "another role");
-    assert_eq!(meet(&server, false, &node, Expected::AnyDirectory).await, Err(()), "another role");
-    let other = Expected::Member(Identity::Directory(NodeId(2)));
-    assert_eq!(meet(&node, false, &server, other).await, Err(()), "another member of that role");
-    assert_eq!(meet(&node, false, &nobody, Expected::Member(NODE)).await, Err(()), "no certificate");
-    assert_eq!(meet(&node, true, &nobody, Expected::Member(NODE)).await, Ok(None), "where strangers may call");
-    assert_eq!(meet(&node, true, &foreign, Expected::Member(NODE)).await, Err(()), "a foreign one even there");
-    assert_eq!(meet(&nobody, true, &server, Expected::AnyDirectory).await, Err(()), "who shows nothing");
+    let nobody = MemberCredentials::new(ours.public(), SharedClock::new(FixedClock(NOW)));
+    assert_eq!(
+        handshake(&node, false, &foreign, ExpectedPeer::Member(NODE)).await,
+        Err(()),
+        "a certificate of another cluster"
+    );
+    assert_eq!(
+        handshake(&liar, false, &server, ExpectedPeer::Member(NODE)).await,
+        Err(()),
+        "an answer of another cluster"
+    );
+    assert_eq!(handshake(&server, false, &node, ExpectedPeer::Member(NODE)).await, Err(()), "another role");
+    assert_eq!(handshake(&server, false, &node, ExpectedPeer::AnyDirectory).await, Err(()), "another role");
+    let other = ExpectedPeer::Member(MemberIdentity::Directory(NodeId(2)));
+    assert_eq!(handshake(&node, false, &server, other).await, Err(()), "another member of that role");
+    assert_eq!(handshake(&node, false, &nobody, ExpectedPeer::Member(NODE)).await, Err(()), "no certificate");
+    assert_eq!(handshake(&node, true, &nobody, ExpectedPeer::Member(NODE)).await, Ok(None), "where strangers may call");
+    assert_eq!(handshake(&node, true, &foreign, ExpectedPeer::Member(NODE)).await, Err(()), "a foreign one even there");
+    assert_eq!(handshake(&nobody, true, &server, ExpectedPeer::AnyDirectory).await, Err(()), "who shows nothing");
 }
 
 #[tokio::test]
-async fn certificates_end_and_clocks_may_differ_by_a_day() {
+async fn certificates_expire_and_tolerate_a_day_of_clock_skew() {
     let ours = authority(1);
     let day = 24 * 3600 * 1000;
     let node = member(NODE, &ours, &ours, NOW, NOW);
-    for (made, now, holds) in [
+    for (issued_at, now, holds) in [
         (NOW, NOW, true),
         (NOW - LIFETIME_MS + day, NOW, true),
         (NOW - LIFETIME_MS - 1000, NOW, false),
@@ -127,31 +138,31 @@ async fn certificates_end_and_clocks_may_differ_by_a_day() {
         (NOW + day - 1000, NOW, true),
         (NOW + day + 1000, NOW, false),
     ] {
-        let server = member(SERVER, &ours, &ours, made, now);
-        let met = meet(&node, false, &server, Expected::Member(NODE)).await;
-        assert_eq!(met.is_ok(), holds, "made at {made}, judged at {NOW}");
-        let met = meet(&server, false, &node, Expected::Member(SERVER)).await;
-        assert_eq!(met.is_ok(), holds, "made at {made}, judged at {NOW}, as a server's");
+        let server = member(SERVER, &ours, &ours, issued_at, now);
+        let met = handshake(&node, false, &server, ExpectedPeer::Member(NODE)).await;
+        assert_eq!(met.is_ok(), holds, "made at {issued_at}, judged at {NOW}");
+        let met = handshake(&server, false, &node, ExpectedPeer::Member(SERVER)).await;
+        assert_eq!(met.is_ok(), holds, "made at {issued_at}, judged at {NOW}, as a server's");
     }
 }
 
 /// This happens during a rotation of the cluster secret.
 #[tokio::test]
-async fn two_authorities_are_believed_until_one_has_ended() {
+async fn trusts_two_cas_until_one_is_retired() {
     let (old, new) = (authority(1), authority(2));
     let (node, server) = (member(NODE, &old, &old, NOW, NOW), member(SERVER, &new, &new, NOW, NOW));
-    assert_eq!(meet(&node, false, &server, Expected::Member(NODE)).await, Err(()));
+    assert_eq!(handshake(&node, false, &server, ExpectedPeer::Member(NODE)).await, Err(()));
     let meeting = node.meeting(false).expect("a configuration");
     let before = meeting();
     for credentials in [&node, &server] {
         credentials.believe(vec![new.public(), old.public()]);
     }
     assert!(!Arc::ptr_eq(&before, &meeting()), "later handshakes know whom to believe");
-    assert_eq!(meet(&node, false, &server, Expected::Member(NODE)).await, Ok(Some(SERVER)));
-    assert_eq!(meet(&server, false, &node, Expected::Member(SERVER)).await, Ok(Some(NODE)));
+    assert_eq!(handshake(&node, false, &server, ExpectedPeer::Member(NODE)).await, Ok(Some(SERVER)));
+    assert_eq!(handshake(&server, false, &node, ExpectedPeer::Member(SERVER)).await, Ok(Some(NODE)));
     let proven = |signer: &CertificateAuthority| {
         let certificate = signer.issue(SERVER, SigningKey::from_seed(&[1; 32]).public(), NOW).expect("issued");
-        Proven::by(&certificate).expect("a member's")
+        AuthenticatedPeer::by(&certificate).expect("a member's")
     };
     assert!(node.believes(&proven(&old)) && node.believes(&proven(&new)));
     node.believe(vec![new.public()]);
@@ -160,7 +171,7 @@ async fn two_authorities_are_believed_until_one_has_ended() {
 }
 
 /// Starts a file server that responds with the number of the connection, and misbehaves as the path says.
-async fn numbering(credentials: &Credentials, closed: mpsc::UnboundedSender<()>) -> String {
+async fn start_numbering_server(credentials: &MemberCredentials, closed: mpsc::UnboundedSender<()>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = format!("https://{}", listener.local_addr().expect("bound"));
     let acceptor = TlsAcceptor::from(credentials.server(false).expect("a configuration"));
@@ -187,15 +198,16 @@ async fn numbering(credentials: &Credentials, closed: mpsc::UnboundedSender<()>)
 }
 
 #[tokio::test]
-async fn a_pool_keeps_a_connection_only_while_all_is_well_with_it() {
+async fn pool_reuses_only_healthy_connections() {
     let ours = authority(1);
     let (node, (closed, mut is_closed)) = (member(NODE, &ours, &ours, NOW, NOW), mpsc::unbounded_channel());
-    let address = numbering(&member(SERVER, &ours, &ours, NOW, NOW), closed).await;
-    let pool = Pool::new(node.clone(), 1);
+    let address = start_numbering_server(&member(SERVER, &ours, &ours, NOW, NOW), closed).await;
+    let pool = ConnectionPool::new(node.clone(), 1);
     let call = async |to, path| {
         let timeout = Duration::from_secs(if path == "/hang" { 1 } else { 60 });
         let (headers, body) = Default::default();
-        let answer = pool.post(Post { to, address: &address, path, headers, body, max_answer: 8, timeout }).await;
+        let answer =
+            pool.post(PostRequest { to, address: &address, path, headers, body, max_answer: 8, timeout }).await;
         answer.map(|answer| answer.body()[0] - b'0')
     };
     for path in ["/", "/", "/close"] {
@@ -207,7 +219,7 @@ async fn a_pool_keeps_a_connection_only_while_all_is_well_with_it() {
         assert_eq!(call(SERVER, "/").await.expect("an answer"), number);
         assert!(call(SERVER, path).await.is_err(), "{path}");
     }
-    let other = call(Identity::FileServer(ServerUuid(6)), "/").await;
+    let other = call(MemberIdentity::FileServer(ServerUuid(6)), "/").await;
     assert!(matches!(&other, Err(why) if why.to_string().contains("correct the address")), "{other:?}");
     assert_eq!(call(SERVER, "/").await.expect("an answer"), 6);
     node.renew(&ours, NODE).expect("renewed");
@@ -217,8 +229,8 @@ async fn a_pool_keeps_a_connection_only_while_all_is_well_with_it() {
 #[tokio::test]
 async fn a_streamed_call_keeps_its_connection_only_if_both_bodies_are_complete() {
     let ours = authority(1);
-    let address = numbering(&member(SERVER, &ours, &ours, NOW, NOW), mpsc::unbounded_channel().0).await;
-    let pool = Pool::new(member(NODE, &ours, &ours, NOW, NOW), 1);
+    let address = start_numbering_server(&member(SERVER, &ours, &ours, NOW, NOW), mpsc::unbounded_channel().0).await;
+    let pool = ConnectionPool::new(member(NODE, &ours, &ours, NOW, NOW), 1);
     let client = HttpClient::from(http().build().expect("a client"));
     let request = |to, path: &str| client.post(format!("{address}{path}")).via(&pool, to);
     // Stops after the first frame, without asking for the end of the body.
@@ -235,7 +247,7 @@ async fn a_streamed_call_keeps_its_connection_only_if_both_bodies_are_complete()
     assert_eq!(number(request(SERVER, "/").body(endless)).await, 3);
     assert_eq!(number(request(SERVER, "/hang")).await, 4, "an early response closes its connection");
 
-    let other = request(Identity::FileServer(ServerUuid(6)), "/").send().await.expect_err("it is another member");
+    let other = request(MemberIdentity::FileServer(ServerUuid(6)), "/").send().await.expect_err("it is another member");
     assert!(other.to_string().contains("correct the address"), "{other}");
     assert!(other.is_connect());
 

@@ -20,13 +20,13 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// A certificate and its key, loaded into a TLS server configuration.
 #[derive(Clone, Debug)]
-pub struct Pair {
+pub struct CertificateKeyPair {
     pub config: Arc<ServerConfig>,
     /// The expiry in milliseconds since the Unix epoch, or `None` if it cannot be determined.
     pub ends_ms: Option<u64>,
 }
 
-impl Pair {
+impl CertificateKeyPair {
     /// # Errors
     /// When a file cannot be read, others than its owner can read the key, or the key does not match the certificate.
     pub fn read(certificate: &Path, key: &Path) -> anyhow::Result<Self> {
@@ -38,16 +38,17 @@ impl Pair {
             )
         })?;
         let ends_ms = chain.first().and_then(|first| certificate_expiry_ms(first));
-        let named = || {
+        let key_context = || {
             format!(
                 "cannot use {} (`tls.key`): it must contain the certificate's private key in PEM format, without a \
                  password",
                 key.display()
             )
         };
-        let text = local::read_secret(key).with_context(named)?;
-        let key_der =
-            PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| anyhow!("{error}")).with_context(named)?;
+        let text = local::read_secret(key).with_context(key_context)?;
+        let key_der = PrivateKeyDer::from_pem_slice(text.as_bytes())
+            .map_err(|error| anyhow!("{error}"))
+            .with_context(key_context)?;
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
@@ -89,8 +90,8 @@ pub struct CertificateFaults {
 }
 
 impl CertificateFaults {
-    /// Checks the chain in the PEM file `chain` for `host` at `now_ms` (since the Unix epoch), as a client would that trusts
-    /// this machine's CAs and those in `ca_file`.
+    /// Checks the chain in the PEM file `chain` for `host` at `now_ms` (since the Unix epoch), as a client would that
+    /// trusts this machine's CAs and those in `ca_file`.
     ///
     /// # Errors
     /// When a file cannot be read or holds no certificate.
@@ -117,17 +118,17 @@ impl CertificateFaults {
 /// webpki reveals the time only in an error, and checks it before the issuer, so it is asked about the far future.
 pub fn certificate_expiry_ms(der: &[u8]) -> Option<u64> {
     let certificate = &CertificateDer::from(der);
-    let at_last = UnixTime::since_unix_epoch(Duration::from_secs(u64::from(u32::MAX) * 1_000));
+    let far_future = UnixTime::since_unix_epoch(Duration::from_secs(u64::from(u32::MAX) * 1_000));
     let certificate = EndEntityCert::try_from(certificate).ok()?;
     let algorithms = provider().signature_verification_algorithms.all;
-    match certificate.verify_for_usage(algorithms, &[], &[], at_last, KeyUsage::server_auth(), None, None) {
+    match certificate.verify_for_usage(algorithms, &[], &[], far_future, KeyUsage::server_auth(), None, None) {
         Err(webpki::Error::CertExpired { not_after, .. }) => Some(not_after.as_secs() * 1_000),
         _ => None,
     }
 }
 
 /// The CAs that this machine trusts, read once. There may be none.
-fn of_this_machine() -> &'static RootCertStore {
+fn system_roots() -> &'static RootCertStore {
     static ROOTS: OnceLock<RootCertStore> = OnceLock::new();
     ROOTS.get_or_init(|| {
         let mut roots = RootCertStore::empty();
@@ -138,7 +139,7 @@ fn of_this_machine() -> &'static RootCertStore {
 
 /// This machine's CAs and those in `ca_file`.
 fn roots(ca_file: Option<&Path>) -> anyhow::Result<RootCertStore> {
-    let mut roots = of_this_machine().clone();
+    let mut roots = system_roots().clone();
     if let Some(file) = ca_file {
         let shown = file.display();
         let unusable = || format!("cannot use {shown} as a CA certificate in PEM format: pass another with --ca-file");
@@ -153,7 +154,7 @@ fn roots(ca_file: Option<&Path>) -> anyhow::Result<RootCertStore> {
 ///
 /// # Errors
 /// When the file cannot be read, or holds no certificate.
-pub fn for_users(ca_file: Option<&Path>) -> anyhow::Result<reqwest::ClientBuilder> {
+pub fn user_client_builder(ca_file: Option<&Path>) -> anyhow::Result<reqwest::ClientBuilder> {
     let config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots(ca_file)?)
@@ -162,16 +163,16 @@ pub fn for_users(ca_file: Option<&Path>) -> anyhow::Result<reqwest::ClientBuilde
 }
 
 /// Returns a message if a call failed because the server's certificate was rejected or its port does not use TLS.
-pub fn distrust(error: &reqwest::Error) -> Option<String> {
+pub fn describe_tls_error(error: &reqwest::Error) -> Option<String> {
     use rustls::CertificateError::{
         BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet,
         NotValidYetContext, UnknownIssuer,
     };
-    match found(error)? {
+    match tls_error(error)? {
         rustls::Error::InvalidMessage(_) => {
             Some("this port does not use TLS: use http:// if that is intended".to_owned())
         }
-        rustls::Error::InvalidCertificate(why) => Some(match why {
+        rustls::Error::InvalidCertificate(reason) => Some(match reason {
             UnknownIssuer | BadSignature => {
                 "the certificate is not trusted: pass its CA certificate with --ca-file or RINGMASTER_CA_FILE"
                     .to_owned()
@@ -193,12 +194,12 @@ pub fn distrust(error: &reqwest::Error) -> Option<String> {
 
 /// Finds a rustls error among the causes. `io::Error::source` skips the error that it wraps, so I/O errors are
 /// unwrapped separately.
-fn found<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
-    if let Some(found) = error.downcast_ref() {
-        return Some(found);
+fn tls_error<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
+    if let Some(tls_error) = error.downcast_ref() {
+        return Some(tls_error);
     }
     let inner = error.downcast_ref::<std::io::Error>().and_then(|error| error.get_ref());
-    inner.and_then(|inner| found(inner)).or_else(|| error.source().and_then(found))
+    inner.and_then(|inner| tls_error(inner)).or_else(|| error.source().and_then(tls_error))
 }
 
 #[cfg(test)]
@@ -207,7 +208,7 @@ mod tests {
 
     use super::*;
 
-    fn written(dir: &Path, name: &str, text: &str, mode: u32) -> std::path::PathBuf {
+    fn write_file(dir: &Path, name: &str, text: &str, mode: u32) -> std::path::PathBuf {
         let file = dir.join(name);
         std::fs::write(&file, text).expect("written");
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(mode)).expect("set");
@@ -215,18 +216,18 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_goes_together_and_says_when_it_ends() {
+    fn requires_matching_key_and_reports_expiry() {
         let dir = tempfile::tempdir().expect("a directory");
-        let made = || {
+        let generate = || {
             let mut params = rcgen::CertificateParams::new(vec!["files.example".to_owned()]).expect("a name");
             params.not_after = rcgen::date_time_ymd(2031, 5, 7);
             let key = rcgen::KeyPair::generate().expect("a key");
             (params.self_signed(&key).expect("a certificate").pem(), key.serialize_pem())
         };
-        let ((certificate, key), (_, other)) = (made(), made());
-        let certificate = written(dir.path(), "c.pem", &certificate, 0o644);
-        let read = |key: &Path| Pair::read(&certificate, key).map_err(|error| format!("{error:#}"));
-        let pair = read(&written(dir.path(), "k.pem", &key, 0o600)).expect("they go together");
+        let ((certificate, key), (_, other)) = (generate(), generate());
+        let certificate = write_file(dir.path(), "c.pem", &certificate, 0o644);
+        let read = |key: &Path| CertificateKeyPair::read(&certificate, key).map_err(|error| format!("{error:#}"));
+        let pair = read(&write_file(dir.path(), "k.pem", &key, 0o600)).expect("they go together");
         assert_eq!(pair.ends_ms, Some(1_935_878_400_000));
         assert_eq!(pair.config.alpn_protocols, [b"h2".to_vec(), b"http/1.1".to_vec()]);
         for (text, mode, says) in [
@@ -235,9 +236,9 @@ mod tests {
             ("nothing", 0o600, "`tls.key`"),
             ("", 0o600, "`tls.key`"),
         ] {
-            let said = read(&written(dir.path(), "k.pem", text, mode)).expect_err(says);
+            let said = read(&write_file(dir.path(), "k.pem", text, mode)).expect_err(says);
             assert!(said.contains(says), "{said}");
         }
-        assert!(Pair::read(&dir.path().join("k.pem"), &dir.path().join("k.pem")).is_err());
+        assert!(CertificateKeyPair::read(&dir.path().join("k.pem"), &dir.path().join("k.pem")).is_err());
     }
 }

@@ -15,7 +15,7 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
-use super::ca::set_time;
+use super::ca::set_validity;
 use super::crypto::provider;
 use ringmaster_protocol::secret::ClusterSecret;
 
@@ -27,7 +27,7 @@ pub const USERS_LIFETIME_MS: u64 = 365 * 24 * 3600 * 1000;
 pub struct UsersCa(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate with its key, each in PEM.
-pub struct Issued {
+pub struct IssuedCertificate {
     pub certificate: String,
     pub key: String,
 }
@@ -38,7 +38,9 @@ impl UsersCa {
     pub fn new(secret: &ClusterSecret) -> anyhow::Result<Self> {
         // One seed in four billion is not a valid P-256 scalar.
         let key = (0..8)
-            .find_map(|turn| p256::SecretKey::from_slice(&secret.derive(&format!("users' authority {turn}"))).ok())
+            .find_map(|attempt| {
+                p256::SecretKey::from_slice(&secret.derive(&format!("users' authority {attempt}"))).ok()
+            })
             .context("cannot derive a valid CA key from the cluster secret")?;
         let name = hex::encode(&secret.derive("users' authority's name")[..4]);
         let der = key.to_pkcs8_der()?;
@@ -74,7 +76,7 @@ impl UsersCa {
     ///
     /// # Errors
     /// When a name is not valid in a certificate.
-    pub fn issue(&self, names: &[String], now_ms: u64) -> anyhow::Result<Issued> {
+    pub fn issue(&self, names: &[String], now_ms: u64) -> anyhow::Result<IssuedCertificate> {
         let mut params = CertificateParams::new(names)?;
         params.distinguished_name = DistinguishedName::new();
         if let Some(name) = names.first() {
@@ -83,9 +85,9 @@ impl UsersCa {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        set_time(&mut params, now_ms, USERS_LIFETIME_MS);
+        set_validity(&mut params, now_ms, USERS_LIFETIME_MS);
         let key = KeyPair::generate()?;
-        Ok(Issued { certificate: params.signed_by(&key, &self.0)?.pem(), key: key.serialize_pem() })
+        Ok(IssuedCertificate { certificate: params.signed_by(&key, &self.0)?.pem(), key: key.serialize_pem() })
     }
 }
 
@@ -98,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_node_of_the_cluster_issues_what_its_users_believe() {
+    fn clients_trust_certificates_issued_by_any_node() {
         let authority = |byte| UsersCa::new(&ClusterSecret::from_bytes([byte; 32])).expect("an authority");
         let der = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
         let issued =

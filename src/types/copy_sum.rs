@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_order_does_not_matter_and_each_copy_does() {
+    fn sum_depends_on_every_copy_but_not_on_order() {
         let of = |copies: &[(u128, u128)]| {
             let mut sum = CopySum::default();
             copies.iter().for_each(|(blob, copy)| sum.add(BlobId(*blob), CopyId(*copy)));

@@ -19,7 +19,7 @@ pub struct Generation {
 
 /// How another process's generation relates to this process's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Relation {
+pub enum GenerationRelation {
     Same,
     Older,
     Newer,
@@ -45,12 +45,12 @@ impl Generation {
     }
 
     /// How this generation relates to `own`.
-    pub fn relative_to(self, own: Self) -> Relation {
+    pub fn relative_to(self, own: Self) -> GenerationRelation {
         match self.counter.cmp(&own.counter) {
-            Ordering::Less => Relation::Older,
-            Ordering::Greater => Relation::Newer,
-            Ordering::Equal if self.id == own.id => Relation::Same,
-            Ordering::Equal => Relation::Rival,
+            Ordering::Less => GenerationRelation::Older,
+            Ordering::Greater => GenerationRelation::Newer,
+            Ordering::Equal if self.id == own.id => GenerationRelation::Same,
+            Ordering::Equal => GenerationRelation::Rival,
         }
     }
 
@@ -90,10 +90,10 @@ mod tests {
     fn counters_order_generations_and_ids_tell_rivals_apart() {
         let after = |counter, id| Generation::after(counter, id).expect("a counter is left");
         let own = after(0, 7);
-        assert_eq!(own.relative_to(own), Relation::Same);
-        assert_eq!(Generation::ORIGINAL.relative_to(own), Relation::Older);
-        assert_eq!(after(1, 1).relative_to(own), Relation::Newer);
-        assert_eq!(after(0, 8).relative_to(own), Relation::Rival);
+        assert_eq!(own.relative_to(own), GenerationRelation::Same);
+        assert_eq!(Generation::ORIGINAL.relative_to(own), GenerationRelation::Older);
+        assert_eq!(after(1, 1).relative_to(own), GenerationRelation::Newer);
+        assert_eq!(after(0, 8).relative_to(own), GenerationRelation::Rival);
         assert_eq!(Generation::after(u32::MAX, 1), None);
     }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::Fault;
 use crate::record::declare::{numbered, record, transparent};
-use crate::record::{Payload, Value, Wire, Writer, bad};
+use crate::record::{FieldPayload, RecordValue, RecordWriter, WireType, bad};
 
 /// The largest id, version or fence that a backup may contain: the largest safe integer in JSON.
 pub const MAX_ID: u64 = (1 << 53) - 1;
@@ -53,14 +53,14 @@ macro_rules! wide {
         }
 
         /// 16 big-endian bytes.
-        impl Value for $name {
-            const WIRE: Wire = Wire::Bytes;
+        impl RecordValue for $name {
+            const WIRE: WireType = WireType::Bytes;
 
-            fn put(&self, out: &mut Writer) {
+            fn put(&self, out: &mut RecordWriter) {
                 out.bytes(&self.0.to_be_bytes());
             }
 
-            fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+            fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
                 let bytes = payload.bytes()?.try_into().map_err(|_| bad(stringify!($name)))?;
                 Ok(Self(u128::from_be_bytes(bytes)))
             }
@@ -210,14 +210,14 @@ impl ClusterTime {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PublicKey(pub [u8; 32]);
 
-impl Value for PublicKey {
-    const WIRE: Wire = Wire::Bytes;
+impl RecordValue for PublicKey {
+    const WIRE: WireType = WireType::Bytes;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.bytes(&self.0);
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         payload.bytes()?.try_into().map(Self).map_err(|_| bad("public key"))
     }
 }
@@ -242,14 +242,14 @@ fn write_hexadecimal(f: &mut fmt::Formatter<'_>, bytes: &[u8; 32]) -> fmt::Resul
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sha256(pub [u8; 32]);
 
-impl Value for Sha256 {
-    const WIRE: Wire = Wire::Bytes;
+impl RecordValue for Sha256 {
+    const WIRE: WireType = WireType::Bytes;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.bytes(&self.0);
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         payload.bytes()?.try_into().map(Self).map_err(|_| bad("SHA-256"))
     }
 }
@@ -267,8 +267,8 @@ impl fmt::Debug for Sha256 {
 }
 
 record! {
-    /// One finished copy of a blob. It *counts* only while its server is up or draining, `epoch` is that server's current
-    /// one, and nobody has found it damaged or missing.
+    /// One finished copy of a blob. It *counts* only while its server is up or draining, `epoch` is that server's
+    /// current one, and nobody has found it damaged or missing.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub struct Replica as "replica" {
         pub server_id: ServerId = 1,

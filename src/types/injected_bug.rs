@@ -114,7 +114,7 @@ impl FromStr for InjectedBug {
     /// # Errors
     /// When no bug has that name; the message lists them.
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::all().find(|plant| plant.name() == text).ok_or_else(|| {
+        Self::all().find(|bug| bug.name() == text).ok_or_else(|| {
             let names: Vec<_> = Self::all().map(Self::name).collect();
             format!("unknown injected bug \"{text}\": the valid names are {}", names.join(", "))
         })
@@ -122,11 +122,11 @@ impl FromStr for InjectedBug {
 }
 
 /// The number of the injected bug, or 0 for none.
-static PLANTED: AtomicU8 = AtomicU8::new(0);
+static INJECTED: AtomicU8 = AtomicU8::new(0);
 
 /// Injects a bug into this process. Call it before anything else runs.
-pub fn set(plant: InjectedBug) {
-    PLANTED.store(plant.number(), Ordering::Relaxed);
+pub fn set(bug: InjectedBug) {
+    INJECTED.store(bug.number(), Ordering::Relaxed);
 }
 
 /// Whether a process of this build can have a bug.
@@ -136,6 +136,6 @@ pub const fn is_possible() -> bool {
 
 /// Whether this process has the bug.
 #[inline]
-pub fn is_injected(plant: InjectedBug) -> bool {
-    is_possible() && PLANTED.load(Ordering::Relaxed) == plant.number()
+pub fn is_injected(bug: InjectedBug) -> bool {
+    is_possible() && INJECTED.load(Ordering::Relaxed) == bug.number()
 }

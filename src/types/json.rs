@@ -8,14 +8,14 @@ use std::marker::PhantomData;
 use crate::{BlobId, ClusterId, CopyId, Epoch, Incarnation, PublicKey, ServerId, ServerUuid, Sha256};
 
 /// Reads the one spelling that `Display` writes.
-trait Hexadecimal: Sized {
+trait HexEncoded: Sized {
     const EXPECTED: &'static str;
     fn parse_text(text: &str) -> Option<Self>;
 }
 
 struct HexVisitor<T>(PhantomData<T>);
 
-impl<T: Hexadecimal> Visitor<'_> for HexVisitor<T> {
+impl<T: HexEncoded> Visitor<'_> for HexVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -29,7 +29,7 @@ impl<T: Hexadecimal> Visitor<'_> for HexVisitor<T> {
 
 macro_rules! hexadecimal {
     ($($name:ident: $expected:literal, $parse:expr;)*) => {$(
-        impl Hexadecimal for $name {
+        impl HexEncoded for $name {
             const EXPECTED: &'static str = $expected;
             fn parse_text(text: &str) -> Option<Self> {
                 $parse(text)

@@ -16,14 +16,15 @@ mod wrapped_key;
 
 pub use copy_sum::CopySum;
 pub use fault::Fault;
-pub use generation::{Generation, Relation};
+pub use generation::{Generation, GenerationRelation};
 pub use ids::*;
 pub use json::parse_sha256;
 pub use path::{FilePath, PathError};
 pub use record::Schema;
 pub use wrapped_key::WrappedKey;
 
-/// The features that are meant only for tests, and whether this build has each. `cargo build --workspace` enables the first two.
+/// The features that are meant only for tests, and whether this build has each. `cargo build --workspace` enables the
+/// first two.
 pub const TEST_FEATURES: [(&str, bool); 3] = [
     ("injected-bugs", injected_bug::is_possible()),
     ("simulation", simulation::IS_POSSIBLE),

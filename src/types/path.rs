@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::Fault;
-use crate::record::{Payload, Value, Wire, Writer, bad};
+use crate::record::{FieldPayload, RecordValue, RecordWriter, WireType, bad};
 
 /// The longest component, in bytes.
 pub const MAX_COMPONENT_BYTES: usize = 255;
@@ -87,14 +87,14 @@ pub fn is_component(name: &str) -> bool {
 }
 
 /// Only the canonical spelling, which `Display` writes, is accepted.
-impl Value for FilePath {
-    const WIRE: Wire = Wire::Bytes;
+impl RecordValue for FilePath {
+    const WIRE: WireType = WireType::Bytes;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.bytes(self.to_string().as_bytes());
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         let text = std::str::from_utf8(payload.bytes()?).map_err(|_| bad("path"))?;
         let path = Self::parse(text).map_err(|_| bad("path"))?;
         if path.to_string() == text { Ok(path) } else { Err(bad("path")) }

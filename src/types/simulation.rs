@@ -1,7 +1,8 @@
 //! Hooks by which the simulator (`src/simulation`) observes and varies production code.
 //!
-//! They exist only in builds with the feature `injected-bugs`. In any other build [`IS_POSSIBLE`] is false and the compiler
-//! removes every hook. A crate declares its own [rare paths](crate::rare_paths) and [bugs](crate::simulated_bugs).
+//! They exist only in builds with the feature `injected-bugs`. In any other build [`IS_POSSIBLE`] is false and the
+//! compiler removes every hook. A crate declares its own [rare paths](crate::rare_paths) and
+//! [bugs](crate::simulated_bugs).
 
 use std::any::Any;
 use std::ops::RangeInclusive;
@@ -11,7 +12,7 @@ use std::sync::OnceLock;
 pub const IS_POSSIBLE: bool = cfg!(feature = "injected-bugs");
 
 /// The simulator's side of the hooks. A process runs one seed, so it has one for its lifetime.
-pub trait Hooks: Send + Sync {
+pub trait SimulationHooks: Send + Sync {
     /// Whether the run has the bug with this name.
     fn is_injected(&self, bug: &'static str) -> bool;
 
@@ -25,21 +26,21 @@ pub trait Hooks: Send + Sync {
     fn observe(&self, event: &dyn Any);
 }
 
-static HOOKS: OnceLock<&'static dyn Hooks> = OnceLock::new();
+static HOOKS: OnceLock<&'static dyn SimulationHooks> = OnceLock::new();
 
 /// Installs the hooks before the run starts. Later calls have no effect.
-pub fn install(hooks: &'static dyn Hooks) {
+pub fn install(hooks: &'static dyn SimulationHooks) {
     HOOKS.get_or_init(|| hooks);
 }
 
 #[doc(hidden)]
 #[inline]
-pub fn hooks() -> Option<&'static dyn Hooks> {
+pub fn hooks() -> Option<&'static dyn SimulationHooks> {
     if IS_POSSIBLE { HOOKS.get().copied() } else { None }
 }
 
-/// A size or count that the simulator shrinks, so that a short run crosses the boundary often. It is `production` outside
-/// the simulator, and inside it a value from `simulated` that depends only on the seed and `name`.
+/// A size or count that the simulator shrinks, so that a short run crosses the boundary often. It is `production`
+/// outside the simulator, and inside it a value from `simulated` that depends only on the seed and `name`.
 #[inline]
 pub fn tuned(name: &'static str, production: u64, simulated: RangeInclusive<u64>) -> u64 {
     hooks().map_or(production, |hooks| hooks.tuned(name, simulated))
@@ -53,8 +54,8 @@ pub fn observe<T: Any>(event: impl FnOnce() -> T) {
     }
 }
 
-/// Declares an enum of paths that tests seldom reach. `Path::Variant.reached()` counts one, and a long simulation fails if
-/// one of `Path::NAMES` was never counted.
+/// Declares an enum of paths that tests seldom reach. `Path::Variant.reached()` counts one, and a long simulation fails
+/// if one of `Path::NAMES` was never counted.
 #[macro_export]
 macro_rules! rare_paths {
     ($(#[$meta:meta])* $visibility:vis enum $name:ident { $($(#[$doc:meta])* $variant:ident = $text:literal,)+ }) => {

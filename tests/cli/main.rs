@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use ringmaster::protocol::problem::Code;
-use ringmaster_harness::scripted::{Node, Play, made, nobody, stat};
+use ringmaster_harness::scripted::{ScriptedAction, ScriptedNode, closed_port_url, mkdir_response, stat};
 use serde_json::json;
 use tempfile::TempDir;
 use url::Url;
@@ -19,13 +19,13 @@ use url::Url;
 const TOKEN: &str = "token-that-nobody-may-see";
 
 /// A user with a temporary home directory.
-struct User {
+struct CliUser {
     home: TempDir,
     url: Url,
 }
 
-impl User {
-    fn of(url: &Url) -> Self {
+impl CliUser {
+    fn new(url: &Url) -> Self {
         Self { home: tempfile::tempdir().expect("a directory"), url: url.clone() }
     }
 
@@ -50,7 +50,7 @@ impl User {
     }
 
     /// As [`Self::run`], with a token.
-    async fn run_in(&self, arguments: &[&str]) -> Output {
+    async fn run_logged_in(&self, arguments: &[&str]) -> Output {
         let mut command = self.command(arguments);
         command.env("RINGMASTER_TOKEN", TOKEN);
         finish(command).await
@@ -86,9 +86,9 @@ fn err(output: &Output) -> String {
 }
 
 #[tokio::test]
-async fn nobody_there_is_3() {
-    let user = User::of(&nobody().await);
-    let output = user.run_in(&["--timeout", "300ms", "ls"]).await;
+async fn unreachable_cluster_exits_with_3() {
+    let user = CliUser::new(&closed_port_url().await);
+    let output = user.run_logged_in(&["--timeout", "300ms", "ls"]).await;
     assert_eq!(code(&output), 3);
     assert!(err(&output).starts_with("error: no directory node could serve the request within 0."), "{}", err(&output));
     assert!(err(&output).contains("\nhint: check that the cluster is running"), "{}", err(&output));
@@ -96,16 +96,16 @@ async fn nobody_there_is_3() {
 }
 
 #[tokio::test]
-async fn a_change_that_may_have_been_made_is_3_and_says_so() {
-    let node = Node::start(|_, _| Play::HangUp).await;
-    let output = User::of(&node.url).run_in(&["--timeout", "300ms", "mkdir", "/d"]).await;
+async fn unknown_outcome_is_reported_and_exits_with_3() {
+    let node = ScriptedNode::start(|_, _| ScriptedAction::HangUp).await;
+    let output = CliUser::new(&node.url).run_logged_in(&["--timeout", "300ms", "mkdir", "/d"]).await;
     assert_eq!(code(&output), 3);
     assert!(err(&output).contains("may or may not have been made"), "{}", err(&output));
 }
 
 #[tokio::test]
-async fn wrong_usage_is_2_and_help_is_0() {
-    let user = User::of(&nobody().await);
+async fn usage_error_exits_with_2_and_help_with_0() {
+    let user = CliUser::new(&closed_port_url().await);
     for arguments in [&["put", "a"][..], &["frobnicate"], &["get", "/a/../b"], &["--url", "ftp://a", "ls"], &[]] {
         assert_eq!(code(&user.run(arguments).await), 2, "{arguments:?}");
     }
@@ -127,10 +127,10 @@ async fn wrong_usage_is_2_and_help_is_0() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_1_with_the_reason_and_the_next_step() {
-    let node = Node::start(|_, _| Play::problem(Code::Locked)).await;
-    let user = User::of(&node.url);
-    let output = user.run_in(&["rm", "/a"]).await;
+async fn rejection_exits_with_1_and_prints_reason_and_hint() {
+    let node = ScriptedNode::start(|_, _| ScriptedAction::problem(Code::Locked)).await;
+    let user = CliUser::new(&node.url);
+    let output = user.run_logged_in(&["rm", "/a"]).await;
     assert_eq!(code(&output), 1);
     assert!(err(&output).starts_with("error: /a: a scripted locked\nhint: pass the lock's token"), "{}", err(&output));
     let output = user.run(&["ls"]).await;
@@ -138,19 +138,19 @@ async fn a_refusal_is_1_with_the_reason_and_the_next_step() {
     assert!(err(&output).contains("ringmaster login"), "{}", err(&output));
 }
 
-fn login() -> Play {
-    Play::json(200, &json!({ "token": TOKEN, "user_id": 7, "expires_at": "2027-01-01T00:00:00Z" }))
+fn login() -> ScriptedAction {
+    ScriptedAction::json(200, &json!({ "token": TOKEN, "user_id": 7, "expires_at": "2027-01-01T00:00:00Z" }))
 }
 
 #[tokio::test]
-async fn a_login_is_kept_and_used_and_its_token_not_shown() {
-    let node = Node::start(|_, seen| match seen.path() {
+async fn login_is_saved_and_reused_without_printing_its_token() {
+    let node = ScriptedNode::start(|_, seen| match seen.path() {
         "/login" => login(),
-        "/logout" => Play::with(204, &[], ""),
-        _ => Play::json(200, &json!({ "locks": [] })),
+        "/logout" => ScriptedAction::with(204, &[], ""),
+        _ => ScriptedAction::json(200, &json!({ "locks": [] })),
     })
     .await;
-    let user = User::of(&node.url);
+    let user = CliUser::new(&node.url);
     let mut command = user.command(&["login", "ann", "--password-stdin"]);
     let output = tokio::task::spawn_blocking(move || {
         let mut child = command.stdin(Stdio::piped()).spawn().expect("it starts");
@@ -183,28 +183,29 @@ async fn a_login_is_kept_and_used_and_its_token_not_shown() {
 
 /// With two users at two clusters, each command uses only the nodes and login of its profile.
 #[tokio::test]
-async fn a_profile_is_a_login_and_its_nodes() {
-    let script = |_: usize, seen: &ringmaster_harness::scripted::Seen| match seen.path() {
+async fn profile_selects_login_and_nodes() {
+    let script = |_: usize, seen: &ringmaster_harness::scripted::RecordedRequest| match seen.path() {
         "/login" => {
             let token =
                 format!("{TOKEN}-{}", if String::from_utf8_lossy(&seen.body).contains("ann") { "ann" } else { "bob" });
-            Play::json(200, &json!({ "token": token, "user_id": 7, "expires_at": "2027-01-01T00:00:00Z" }))
+            ScriptedAction::json(200, &json!({ "token": token, "user_id": 7, "expires_at": "2027-01-01T00:00:00Z" }))
         }
-        _ => Play::json(200, &json!({ "locks": [] })),
+        _ => ScriptedAction::json(200, &json!({ "locks": [] })),
     };
-    let (work, home) = (Node::start(script).await, Node::start(script).await);
-    let user = User::of(&home.url);
+    let (work, home) = (ScriptedNode::start(script).await, ScriptedNode::start(script).await);
+    let user = CliUser::new(&home.url);
     let at_work = ["--profile", "work", "--url", work.url.as_str(), "login", "ann", "--password", "secret"];
     assert_eq!(code(&user.run(&at_work).await), 0);
     assert_eq!(code(&user.run(&["login", "bob", "--password", "secret"]).await), 0);
 
-    let asked = |node: &Node| node.seen().last().and_then(|seen| seen.header("authorization").map(str::to_owned));
+    let request =
+        |node: &ScriptedNode| node.seen().last().and_then(|seen| seen.header("authorization").map(str::to_owned));
     assert_eq!(code(&user.run(&["locks"]).await), 0);
-    assert_eq!(asked(&home), Some(format!("Bearer {TOKEN}-bob")));
+    assert_eq!(request(&home), Some(format!("Bearer {TOKEN}-bob")));
     let mut command = user.command(&["locks"]);
     command.env("RINGMASTER_PROFILE", "work").env("RINGMASTER_TOKEN", "of-another-cluster");
     assert_eq!(code(&finish(command).await), 0);
-    assert_eq!(asked(&work), Some(format!("Bearer {TOKEN}-ann")), "the variables for url and token do not count");
+    assert_eq!(request(&work), Some(format!("Bearer {TOKEN}-ann")), "the variables for url and token do not count");
 
     let listed = out(&user.run(&["profiles"]).await);
     assert!(listed.contains("work     ann") && listed.contains("-        bob") && !listed.contains(TOKEN), "{listed}");
@@ -218,32 +219,32 @@ async fn a_profile_is_a_login_and_its_nodes() {
 }
 
 #[tokio::test]
-async fn a_quiet_command_says_what_was_asked_for_and_what_went_wrong() {
-    let node = Node::start(|_, seen| match (seen.path(), seen.uri.to_string().contains("taken")) {
-        ("/write", true) => Play::problem(Code::AlreadyExists),
-        ("/write", false) => Play::json(201, &stat("/a/new", 7, &seen.body)),
-        ("/stat", _) => Play::problem(Code::NotFound),
-        _ => Play::json(200, &json!({ "locks": [] })),
+async fn quiet_mode_prints_only_requested_output_and_errors() {
+    let node = ScriptedNode::start(|_, seen| match (seen.path(), seen.uri.to_string().contains("taken")) {
+        ("/write", true) => ScriptedAction::problem(Code::AlreadyExists),
+        ("/write", false) => ScriptedAction::json(201, &stat("/a/new", 7, &seen.body)),
+        ("/stat", _) => ScriptedAction::problem(Code::NotFound),
+        _ => ScriptedAction::json(200, &json!({ "locks": [] })),
     })
     .await;
-    let user = User::of(&node.url);
+    let user = CliUser::new(&node.url);
     let (new, taken) = (user.file("new", b"new"), user.file("taken", b"taken"));
-    let said = user.run_in(&["put", &new, "/a/"]).await;
-    assert!(out(&said).contains("/a/new"), "{}", out(&said));
-    let said = user.run_in(&["-q", "put", &new, &taken, "/a/"]).await;
-    assert_eq!((code(&said), out(&said).as_str()), (1, ""));
-    assert!(err(&said).starts_with("error: /a/taken"), "{}", err(&said));
-    let said = user.run_in(&["--json", "put", &taken, "/a/"]).await;
-    let error: serde_json::Value = serde_json::from_str(&err(&said)).expect("errors are JSON, too");
+    let output = user.run_logged_in(&["put", &new, "/a/"]).await;
+    assert!(out(&output).contains("/a/new"), "{}", out(&output));
+    let output = user.run_logged_in(&["-q", "put", &new, &taken, "/a/"]).await;
+    assert_eq!((code(&output), out(&output).as_str()), (1, ""));
+    assert!(err(&output).starts_with("error: /a/taken"), "{}", err(&output));
+    let output = user.run_logged_in(&["--json", "put", &taken, "/a/"]).await;
+    let error: serde_json::Value = serde_json::from_str(&err(&output)).expect("errors are JSON, too");
     assert_eq!((&error["code"], &error["exit"]), (&json!("already_exists"), &json!(1)), "{error}");
     assert!(error["hints"][0].as_str().is_some_and(|hint| hint.contains("--update")), "{error}");
-    let said = user.run_in(&["put", &new, "/a/", "--quiet", "--json"]).await;
-    assert!(out(&said).starts_with('{'), "what --json asks for is printed: {}", out(&said));
+    let output = user.run_logged_in(&["put", &new, "/a/", "--quiet", "--json"]).await;
+    assert!(out(&output).starts_with('{'), "what --json asks for is printed: {}", out(&output));
 }
 
 #[tokio::test]
 async fn a_node_gets_a_certificate_without_openssl() {
-    let user = User::of(&nobody().await);
+    let user = CliUser::new(&closed_port_url().await);
     let secret = user.file("secret", "ab".repeat(32).as_bytes());
     std::fs::set_permissions(&secret, std::fs::Permissions::from_mode(0o600)).expect("set");
     let make = ["certificate", "--role", "node", "--secret-file", &secret, "--out", "tls"];
@@ -258,35 +259,35 @@ async fn a_node_gets_a_certificate_without_openssl() {
 }
 
 #[tokio::test]
-async fn a_lock_prints_its_token_alone_and_json_is_the_answer() {
-    let node = Node::start(|_, _| {
-        Play::json(200, &json!({ "lock_token": "5.mac", "fence": 5, "expires_at": "2026-01-01T00:00:00Z" }))
+async fn lock_prints_only_its_token_or_the_json_response() {
+    let node = ScriptedNode::start(|_, _| {
+        ScriptedAction::json(200, &json!({ "lock_token": "5.mac", "fence": 5, "expires_at": "2026-01-01T00:00:00Z" }))
     })
     .await;
-    let user = User::of(&node.url);
-    assert_eq!(out(&user.run_in(&["lock", "/a", "--ttl", "90s"]).await), "5.mac\n");
+    let user = CliUser::new(&node.url);
+    assert_eq!(out(&user.run_logged_in(&["lock", "/a", "--ttl", "90s"]).await), "5.mac\n");
     assert_eq!(node.seen()[0].body, r#"{"path":"/a","ttl_ms":90000}"#);
-    let answer: serde_json::Value =
-        serde_json::from_str(&out(&user.run_in(&["lock", "/a", "--json"]).await)).expect("JSON");
-    assert_eq!(answer["fence"], 5);
+    let response: serde_json::Value =
+        serde_json::from_str(&out(&user.run_logged_in(&["lock", "/a", "--json"]).await)).expect("JSON");
+    assert_eq!(response["fence"], 5);
 }
 
 #[tokio::test]
-async fn a_file_that_is_there_is_replaced_on_demand_only() {
-    let node = Node::start(|_, seen| match seen.path() {
-        "/stat" => Play::json(200, &stat("/a", 7, b"old")),
-        "/write" => Play::problem(Code::AlreadyExists),
-        _ => Play::json(200, &stat("/a", 7, &seen.body)),
+async fn existing_file_is_replaced_only_on_request() {
+    let node = ScriptedNode::start(|_, seen| match seen.path() {
+        "/stat" => ScriptedAction::json(200, &stat("/a", 7, b"old")),
+        "/write" => ScriptedAction::problem(Code::AlreadyExists),
+        _ => ScriptedAction::json(200, &stat("/a", 7, &seen.body)),
     })
     .await;
-    let user = User::of(&node.url);
+    let user = CliUser::new(&node.url);
     let local = user.file("local", b"new");
-    let output = user.run_in(&["put", &local, "/a"]).await;
+    let output = user.run_logged_in(&["put", &local, "/a"]).await;
     assert_eq!(code(&output), 1);
     assert!(err(&output).contains("hint: use --update"), "{}", err(&output));
     assert!(node.seen().iter().all(|seen| seen.path() != "/update"));
 
-    let output = user.run_in(&["put", &local, "/a", "--if-version", "3", "--lock-token", "5.mac"]).await;
+    let output = user.run_logged_in(&["put", &local, "/a", "--if-version", "3", "--lock-token", "5.mac"]).await;
     assert_eq!(code(&output), 0, "{}", err(&output));
     let update = node.seen().pop().expect("an update");
     assert_eq!((update.path(), update.header("if-match")), ("/update", Some("\"7-3\"")));
@@ -295,12 +296,12 @@ async fn a_file_that_is_there_is_replaced_on_demand_only() {
 
 #[tokio::test]
 async fn standard_input_is_stored_and_leaves_nothing_behind() {
-    let node = Node::start(|_, seen| match seen.path() {
-        "/stat" => Play::problem(Code::NotFound),
-        _ => Play::json(201, &stat("/a", 7, &seen.body)),
+    let node = ScriptedNode::start(|_, seen| match seen.path() {
+        "/stat" => ScriptedAction::problem(Code::NotFound),
+        _ => ScriptedAction::json(201, &stat("/a", 7, &seen.body)),
     })
     .await;
-    let user = User::of(&node.url);
+    let user = CliUser::new(&node.url);
     let mut command = user.command(&["put", "-", "/a"]);
     command.env("RINGMASTER_TOKEN", TOKEN).stdin(Stdio::piped());
     let output = tokio::task::spawn_blocking(move || {
@@ -315,13 +316,13 @@ async fn standard_input_is_stored_and_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn a_reader_that_goes_away_is_no_error() {
-    let node = Node::start(|_, _| {
+async fn closed_stdout_is_not_an_error() {
+    let node = ScriptedNode::start(|_, _| {
         let files: Vec<_> = (0..2000).map(|number| stat(&format!("/file-{number}"), number, b"")).collect();
-        Play::json(200, &json!({ "files": files, "next_cursor": "more" }))
+        ScriptedAction::json(200, &json!({ "files": files, "next_cursor": "more" }))
     })
     .await;
-    let user = User::of(&node.url);
+    let user = CliUser::new(&node.url);
     let mut command = user.command(&["ls", "-l"]);
     command.env("RINGMASTER_TOKEN", TOKEN);
     let (status, first, error) = tokio::task::spawn_blocking(move || {
@@ -341,79 +342,81 @@ async fn a_reader_that_goes_away_is_no_error() {
 }
 
 #[tokio::test]
-async fn several_removals_go_on_after_a_refusal() {
-    let node = Node::start(|number, _| match number {
-        0 => Play::problem(Code::NotFound),
-        _ => Play::with(204, &[], ""),
+async fn rm_continues_after_a_rejection() {
+    let node = ScriptedNode::start(|number, _| match number {
+        0 => ScriptedAction::problem(Code::NotFound),
+        _ => ScriptedAction::with(204, &[], ""),
     })
     .await;
-    let output = User::of(&node.url).run_in(&["rm", "/a", "/b"]).await;
+    let output = CliUser::new(&node.url).run_logged_in(&["rm", "/a", "/b"]).await;
     assert_eq!((code(&output), node.seen().len()), (1, 2));
     assert!(err(&output).starts_with("error: /a: a scripted not_found\n"), "{}", err(&output));
 }
 
 #[tokio::test]
 async fn a_move_into_a_directory_keeps_the_name() {
-    let node = Node::start(|_, seen| match (seen.path(), seen.uri.query()) {
+    let node = ScriptedNode::start(|_, seen| match (seen.path(), seen.uri.query()) {
         ("/stat", Some("path=%2Fd")) => {
             let mut stat = stat("/d", 3, b"");
             stat["kind"] = json!("directory");
-            Play::json(200, &stat)
+            ScriptedAction::json(200, &stat)
         }
-        ("/stat", Some("path=%2Fa")) => Play::json(200, &stat("/a", 4, b"")),
-        ("/stat", _) => Play::problem(Code::NotFound),
-        _ => made(),
+        ("/stat", Some("path=%2Fa")) => ScriptedAction::json(200, &stat("/a", 4, b"")),
+        ("/stat", _) => ScriptedAction::problem(Code::NotFound),
+        _ => mkdir_response(),
     })
     .await;
-    let user = User::of(&node.url);
-    let last = |node: &Node| node.seen().pop().expect("a move").body;
-    assert_eq!(code(&user.run_in(&["mv", "/a", "/d"]).await), 0);
+    let user = CliUser::new(&node.url);
+    let last = |node: &ScriptedNode| node.seen().pop().expect("a move").body;
+    assert_eq!(code(&user.run_logged_in(&["mv", "/a", "/d"]).await), 0);
     assert_eq!(last(&node), r#"{"from":"/a","to":"/d/a"}"#);
-    assert_eq!(code(&user.run_in(&["mv", "/a", "/b"]).await), 0);
+    assert_eq!(code(&user.run_logged_in(&["mv", "/a", "/b"]).await), 0);
     assert_eq!(last(&node), r#"{"from":"/a","to":"/b"}"#);
-    assert_eq!(code(&user.run_in(&["mv", "bob:/a", "bob:/b"]).await), 0);
+    assert_eq!(code(&user.run_logged_in(&["mv", "bob:/a", "bob:/b"]).await), 0);
     assert_eq!(last(&node), r#"{"from":"/a","to":"/b","owner":"bob"}"#);
-    assert_eq!(code(&user.run_in(&["mv", "bob:/a", "/b"]).await), 2);
+    assert_eq!(code(&user.run_logged_in(&["mv", "bob:/a", "/b"]).await), 2);
 }
 
 #[tokio::test]
-async fn what_an_admin_asks_for_is_sent_as_it_is_written() {
+async fn admin_commands_send_their_arguments_unchanged() {
     let policy = json!({
         "copies": 3, "garbage_linger_ms": 900_000, "garbage_grace_ms": 3_600_000, "operation_ttl_ms": 86_400_000,
         "session_ttl_ms": 2_592_000_000_u64, "receipt_ttl_ms": 600_000, "rebalance_percent": 20,
         "versions_keep": 5, "versions_ms": 2_592_000_000_u64, "trash_ms": 604_800_000, "quota_bytes": 0, "quota_files": 0, "extent_bytes": 67_108_864,
     });
-    let node = Node::start(move |_, seen| match seen.path() {
-        "/admin/policy" => Play::json(200, &policy),
-        "/admin/scrub" => Play::json(200, &json!({ "started": [1], "failed": [{ "server_id": 2, "reason": "gone" }] })),
-        "/admin/remove" => Play::problem(Code::NotEmpty),
-        _ => Play::problem(Code::Forbidden),
+    let node = ScriptedNode::start(move |_, seen| match seen.path() {
+        "/admin/policy" => ScriptedAction::json(200, &policy),
+        "/admin/scrub" => {
+            ScriptedAction::json(200, &json!({ "started": [1], "failed": [{ "server_id": 2, "reason": "gone" }] }))
+        }
+        "/admin/remove" => ScriptedAction::problem(Code::NotEmpty),
+        _ => ScriptedAction::problem(Code::Forbidden),
     })
     .await;
-    let user = User::of(&node.url);
-    let last = |node: &Node| node.seen().pop().expect("a call").body;
-    let output = user.run_in(&["policy", "set", "copies=3", "garbage_linger=15m"]).await;
+    let user = CliUser::new(&node.url);
+    let last = |node: &ScriptedNode| node.seen().pop().expect("a call").body;
+    let output = user.run_logged_in(&["policy", "set", "copies=3", "garbage_linger=15m"]).await;
     assert_eq!((code(&output), last(&node)), (0, br#"{"copies":3,"garbage_linger_ms":900000}"#[..].into()));
     assert!(out(&output).contains("session_ttl=30days"), "{}", out(&output));
     for arguments in [&["policy", "set", "copies"][..], &["policy", "set", "a=b"], &["ring", "drain"], &["policy"]] {
-        assert_eq!(code(&user.run_in(arguments).await), 2, "{arguments:?}");
+        assert_eq!(code(&user.run_logged_in(arguments).await), 2, "{arguments:?}");
     }
-    let output = user.run_in(&["ring", "remove", "4"]).await;
+    let output = user.run_logged_in(&["ring", "remove", "4"]).await;
     assert_eq!((code(&output), last(&node)), (1, br#"{"server_id":4}"#[..].into()));
     assert_eq!(err(&output), "error: file server 4: a scripted not_empty\n");
-    let output = user.run_in(&["ring", "scrub"]).await;
+    let output = user.run_logged_in(&["ring", "scrub"]).await;
     assert_eq!((code(&output), last(&node)), (3, b"{}"[..].into()), "one of them could not be asked");
     assert!(err(&output).starts_with("file server 2: gone\nerror: "), "{}", err(&output));
-    let output = user.run_in(&["ring", "drain", "4", "--cancel"]).await;
+    let output = user.run_logged_in(&["ring", "drain", "4", "--cancel"]).await;
     assert_eq!((code(&output), last(&node)), (1, br#"{"server_id":4,"cancel":true}"#[..].into()));
-    assert_eq!(code(&user.run_in(&["ring", "rebalance", "--stop"]).await), 1);
+    assert_eq!(code(&user.run_logged_in(&["ring", "rebalance", "--stop"]).await), 1);
     assert_eq!(last(&node), br#"{"stop":true}"#[..]);
 }
 
 /// Both are generated from the program's own command tree.
 #[tokio::test]
-async fn completions_and_manual_pages_know_each_command() {
-    let user = User::of(&nobody().await);
+async fn completions_and_man_pages_cover_every_command() {
+    let user = CliUser::new(&closed_port_url().await);
     for shell in ["fish", "zsh", "bash"] {
         let printed = user.run(&["completions", shell]).await;
         let script = String::from_utf8(printed.stdout).expect("text");

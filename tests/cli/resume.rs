@@ -4,8 +4,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
-use crate::{TOKEN, User, code, err, finish};
-use ringmaster_harness::scripted::{Node, Play};
+use crate::{CliUser, TOKEN, code, err, finish};
+use ringmaster_harness::scripted::{ScriptedAction, ScriptedNode};
 use ringmaster_harness::until;
 
 const SIZE: usize = 9 << 20;
@@ -23,7 +23,7 @@ fn content(version: u8) -> Vec<u8> {
 async fn an_interrupted_download_resumes_unless_the_file_has_changed() {
     let state = Arc::new((AtomicU8::new(1), AtomicBool::new(false)));
     let (version, stalls, shared) = (&state.0, &state.1, state.clone());
-    let node = Node::start(move |_, seen| {
+    let node = ScriptedNode::start(move |_, seen| {
         let version = shared.0.load(Ordering::SeqCst);
         let (bytes, etag) = (content(version), ("etag", format!("\"7-{version}\"")));
         let Some((first, last)) = seen.header("range").and_then(|range| range.strip_prefix("bytes=")?.split_once('-'))
@@ -31,20 +31,20 @@ async fn an_interrupted_download_resumes_unless_the_file_has_changed() {
             let headers = [etag, ("content-length", SIZE.to_string())];
             let stalls = shared.1.load(Ordering::SeqCst) && seen.method == "GET";
             return if stalls {
-                Play::stalled_body(200, &headers, &bytes[..SENT])
+                ScriptedAction::stalled_body(200, &headers, &bytes[..SENT])
             } else {
-                Play::with(200, &headers, bytes)
+                ScriptedAction::with(200, &headers, bytes)
             };
         };
         let (first, last) = (first.parse::<usize>().expect("an offset"), last.parse().unwrap_or(SIZE - 1));
-        Play::with(
+        ScriptedAction::with(
             206,
             &[etag, ("content-range", format!("bytes {first}-{last}/{SIZE}"))],
             bytes[first..=last].to_vec(),
         )
     })
     .await;
-    let user = User::of(&node.url);
+    let user = CliUser::new(&node.url);
     for next_version in [1, 2] {
         stalls.store(true, Ordering::SeqCst);
         let mut command = user.command(&["get", "/a", "x"]);
@@ -59,7 +59,7 @@ async fn an_interrupted_download_resumes_unless_the_file_has_changed() {
 
         stalls.store(false, Ordering::SeqCst);
         version.store(next_version, Ordering::SeqCst);
-        let output = user.run_in(&["get", "/a", "x"]).await;
+        let output = user.run_logged_in(&["get", "/a", "x"]).await;
         assert_eq!((code(&output), user.files()), (0, vec!["x".to_owned()]), "{}", err(&output));
         assert!(std::fs::read(user.home.path().join("x")).expect("there") == content(next_version));
         let last = node.seen().pop().expect("a request");

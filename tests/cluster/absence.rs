@@ -7,32 +7,32 @@ use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 
 use crate::admin::out;
-use crate::detection::{Traffic, signal, sum};
+use crate::detection::{Traffic, metric_sum, signal};
 use crate::large::from_environment;
-use crate::repair::{admin_post, brisk, fill};
+use crate::repair::{admin_post, fast_repair, fill};
 
 use ringmaster_harness::{Cluster, Setup, files_below, noise, packed_below, until};
 
 /// Asserts that repair has neither copied nor verified anything.
 pub(crate) async fn expect_nothing_moved(cluster: &Cluster) {
     for count in ["ringmaster_repair_copies_total", "ringmaster_repair_verified_total"] {
-        assert_eq!(sum(cluster, count).await, 0, "{count}");
+        assert_eq!(metric_sum(cluster, count).await, 0, "{count}");
     }
 }
 
 /// Reads a Prometheus metric of file server `at`.
-pub(crate) async fn told(cluster: &Cluster, at: usize, name: &str) -> Option<u64> {
+pub(crate) async fn server_metric(cluster: &Cluster, at: usize, name: &str) -> Option<u64> {
     let text = cluster.try_metrics(&cluster.servers[at]).await?;
     let line = text.lines().find(|line| line.split(' ').next() == Some(name))?;
     line.split(' ').nth(1)?.parse().ok()
 }
 
 /// Like [`fill`], with concurrent writes.
-pub(crate) async fn fill_quickly(cluster: &Cluster, files: u64) {
+pub(crate) async fn fill_concurrently(cluster: &Cluster, files: u64) {
     let writes = (0..files).map(async |number| {
         let call = format!("/write?path=/f{number}");
-        let (status, answer) = cluster.put(&cluster.admin, 0, &call, noise(number, 4_000), &[]).await;
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) = cluster.put(&cluster.admin, 0, &call, noise(number, 4_000), &[]).await;
+        assert_eq!(status, 201, "{response}");
     });
     stream::iter(writes).buffer_unordered(16).collect::<Vec<()>>().await;
 }
@@ -41,13 +41,13 @@ pub(crate) async fn fill_quickly(cluster: &Cluster, files: u64) {
 /// `RINGMASTER_TEST_FILES=100000` is the full size.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_request() {
-    let setup = brisk(3, 4).with_grace_periods("1s", "5m");
+    let setup = fast_repair(3, 4).with_grace_periods("1s", "5m");
     let mut cluster = Cluster::set_up(setup).await;
     // Writes during a restart go to three of the four servers, which must not trigger rebalancing.
     admin_post(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
-    fill_quickly(&cluster, from_environment("RINGMASTER_TEST_FILES", 40)).await;
+    fill_concurrently(&cluster, from_environment("RINGMASTER_TEST_FILES", 40)).await;
     let traffic = Traffic::start(&cluster, "traffic", Duration::from_millis(20));
-    traffic.goes_on(20).await;
+    traffic.wait_for_progress(20).await;
     for at in 0..4 {
         signal(&cluster.servers[at], "-TERM");
         assert_eq!(cluster.servers[at].wait_exit().await, Some(0));
@@ -56,26 +56,26 @@ async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_reques
         assert!(row["awaited_ms"].as_u64().is_some_and(|left| left > 200_000), "it said so when it stopped: {row}");
         // Longer than the grace period of a crashed server.
         tokio::time::sleep(Duration::from_secs(2)).await;
-        traffic.goes_on(20).await;
+        traffic.wait_for_progress(20).await;
         cluster.servers[at].start();
         cluster.wait_state(at, "up").await;
         let row = cluster.ring_row(at).await;
         assert_eq!((&row["epoch"], &row["stale"], &row["awaited_ms"]), (&json!(1), &json!(0), &Value::Null), "{row}");
-        traffic.goes_on(20).await;
+        traffic.wait_for_progress(20).await;
     }
     println!("{} files were written and read meanwhile", traffic.end().await);
     expect_nothing_moved(&cluster).await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     expect_nothing_moved(&cluster).await;
 
     // A server's inventory is compared by checksums alone.
     cluster.servers[0].kill();
     cluster.servers[0].start();
     until("what it has was compared", async || {
-        told(&cluster, 0, "ringmaster_fileserver_inventories_total").await.is_some_and(|rounds| rounds >= 1)
+        server_metric(&cluster, 0, "ringmaster_fileserver_inventories_total").await.is_some_and(|rounds| rounds >= 1)
     })
     .await;
-    assert_eq!(told(&cluster, 0, "ringmaster_fileserver_inventory_listed_total").await, Some(0));
+    assert_eq!(server_metric(&cluster, 0, "ringmaster_fileserver_inventory_listed_total").await, Some(0));
 }
 
 /// A node that lags behind would agree with a file server that has lost its newest copies.
@@ -93,9 +93,9 @@ async fn a_node_without_a_quorum_confirms_no_inventory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_died_is_waited_for_and_then_replaced() {
+async fn crashed_server_is_replaced_after_its_grace_period() {
     const WAIT: Duration = Duration::from_secs(6);
-    let setup = brisk(3, 4).with_grace_periods("6s", "5m");
+    let setup = fast_repair(3, 4).with_grace_periods("6s", "5m");
     let mut cluster = Cluster::set_up(setup).await;
     fill(&cluster, "f", 40).await;
     // A return within the grace period changes nothing.
@@ -104,35 +104,35 @@ async fn a_server_that_died_is_waited_for_and_then_replaced() {
     assert!(cluster.ring_row(1).await["awaited_ms"].is_u64());
     cluster.servers[1].start();
     cluster.wait_state(1, "up").await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     expect_nothing_moved(&cluster).await;
 
     // The grace period expires.
     let killed = Instant::now();
     cluster.servers[1].kill();
     cluster.wait_state(1, "down").await;
-    until("copies are made elsewhere", async || sum(&cluster, "ringmaster_repair_copies_total").await > 0).await;
+    until("copies are made elsewhere", async || metric_sum(&cluster, "ringmaster_repair_copies_total").await > 0).await;
     assert!(killed.elapsed() >= WAIT, "after {:?}", killed.elapsed());
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
 
     // An operator can skip the grace period.
     let server_id = cluster.ring_row(2).await["server_id"].clone();
-    let copies = sum(&cluster, "ringmaster_repair_copies_total").await;
+    let copies = metric_sum(&cluster, "ringmaster_repair_copies_total").await;
     out(&cluster, &["ring", "restart", &server_id.to_string(), "--within", "1h"], 0);
     cluster.servers[2].kill();
     cluster.wait_state(2, "down").await;
     assert!(cluster.ring_row(2).await["awaited_ms"].as_u64() > Some(3_000_000));
     out(&cluster, &["ring", "restart", &server_id.to_string(), "--cancel"], 0);
     assert!(cluster.ring_row(2).await["awaited_ms"].is_null());
-    cluster.wait_whole(&cluster.admin, 2).await;
-    assert!(sum(&cluster, "ringmaster_repair_copies_total").await > copies);
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
+    assert!(metric_sum(&cluster, "ringmaster_repair_copies_total").await > copies);
 }
 
 /// Acknowledged copies were synced, but disks can lose synced writes. After a power cut, copies count only once they
 /// are compared with their records. Only the most recent ones are read.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
-    let mut cluster = Cluster::set_up(brisk(1, 2)).await;
+async fn copies_count_after_a_power_cut_only_once_verified() {
+    let mut cluster = Cluster::set_up(fast_repair(1, 2)).await;
     fill(&cluster, "f", 20).await;
     for number in 0..4 {
         let call = format!("/write?path=/large{number}");
@@ -140,7 +140,7 @@ async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
     }
     let expect = async |cluster: &Cluster, epoch: u64, copied: u64| {
         cluster.wait_state(0, "up").await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
         assert_eq!(cluster.ring_row(0).await["epoch"], epoch);
         assert_eq!(cluster.metric(0, "ringmaster_repair_verified_total").await, 0);
         assert_eq!(cluster.metric(0, "ringmaster_repair_copies_total").await, copied);
@@ -169,14 +169,14 @@ async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plan_says_what_would_be_lost_and_moved_and_does_nothing() {
-    let cluster = Cluster::set_up(brisk(1, 4)).await;
+async fn plan_reports_losses_and_moves_without_acting() {
+    let cluster = Cluster::set_up(fast_repair(1, 4)).await;
     fill(&cluster, "f", 40).await;
     let order = cluster.get(0, "/ring").await.1["order"].clone();
     let away: Vec<u64> = order.as_array().expect("an order")[..2].iter().filter_map(Value::as_u64).collect();
     let listed = cluster.listed(&cluster.admin).await;
     let left =
-        |file: &ringmaster_harness::replicas::Listed| file.counted.iter().filter(|id| !away.contains(id)).count();
+        |file: &ringmaster_harness::replicas::FileReplicas| file.counted.iter().filter(|id| !away.contains(id)).count();
     let lost: Vec<&str> = listed.iter().filter(|file| left(file) == 0).map(|file| file.path.as_str()).collect();
     assert!(!lost.is_empty(), "neighbours share files");
 
@@ -196,19 +196,19 @@ async fn a_plan_says_what_would_be_lost_and_moved_and_does_nothing() {
 /// Every file server sends a heartbeat to every node each second, so the response includes the server list only if the
 /// sender's list differs.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_list_of_servers_is_told_once() {
-    let mut cluster = Cluster::set_up(brisk(1, 2)).await;
+async fn server_list_is_sent_only_when_changed() {
+    let mut cluster = Cluster::set_up(fast_repair(1, 2)).await;
     // The server saves its identity shortly after the cluster commits its registration.
-    let mut kept = Value::Null;
+    let mut identity = Value::Null;
     until("the server has written down who it is", async || {
-        kept = cluster.servers[0].identity();
-        kept["server_id"].is_u64()
+        identity = cluster.servers[0].identity();
+        identity["server_id"].is_u64()
     })
     .await;
     let server = cluster.as_server(0);
     let beat = async |cluster: &Cluster, revision: u64| -> Value {
         let beat = json!({
-            "uuid": kept["uuid"], "server_id": kept["server_id"], "epoch": 1, "capacity": 9_000_000, "free": 9_000_000,
+            "uuid": identity["uuid"], "server_id": identity["server_id"], "epoch": 1, "capacity": 9_000_000, "free": 9_000_000,
             "used": 0, "blobs": 0, "errors": 0, "servers_revision": revision,
         });
         let sent = server.post(format!("{}/heartbeat", cluster.member_url(0))).json(&beat).send().await;

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use ringmaster_harness::{Cluster, PASSWORD, Setup, User, until, write_secret};
 
-async fn signup(cluster: &Cluster, node: usize, name: &str, more: &Value, key: &str) -> (u16, Value) {
+async fn signup(cluster: &Cluster, node: usize, name: &str, extra: &Value, key: &str) -> (u16, Value) {
     let mut body = json!({"username": name, "password": PASSWORD});
-    body.as_object_mut().expect("an object").extend(more.as_object().expect("an object").clone());
+    body.as_object_mut().expect("an object").extend(extra.as_object().expect("an object").clone());
     let request = cluster.http.post(format!("{}/signup", cluster.url(node))).header("Idempotency-Key", key);
-    let answer = request.json(&body).send().await.expect("an answer");
-    (answer.status().as_u16(), answer.json().await.expect("JSON"))
+    let response = request.json(&body).send().await.expect("an answer");
+    (response.status().as_u16(), response.json().await.expect("JSON"))
 }
 
 /// Runs the CLI, as `user` if given.
@@ -31,13 +31,13 @@ pub(crate) fn ringmaster(cluster: &Cluster, user: Option<&User>, arguments: &[&s
 #[track_caller]
 pub(crate) fn out(cluster: &Cluster, user: Option<&User>, arguments: &[&str], code: i32) -> String {
     let output = ringmaster(cluster, user, arguments);
-    let (said, wrong) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(code), "{arguments:?}: {said}{wrong}");
-    if code == 0 { said.into_owned() } else { wrong.into_owned() }
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(code), "{arguments:?}: {stdout}{stderr}");
+    if code == 0 { stdout.into_owned() } else { stderr.into_owned() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_account_takes_the_setup_code_and_no_other_does() {
+async fn only_the_first_account_uses_the_setup_code() {
     let mut cluster = Cluster::prepare(&Setup::new(3, 0));
     cluster.start_all();
     cluster.wait_ready().await;
@@ -51,21 +51,21 @@ async fn the_first_account_takes_the_setup_code_and_no_other_does() {
 
     // Cross-origin requests that a browser sends without a preflight.
     let body = json!({"username": "mallory", "password": PASSWORD, "setup_code": code}).to_string();
-    for said in
+    for printed in
         [None, Some("text/plain"), Some("application/x-www-form-urlencoded"), Some("multipart/form-data; boundary=a")]
     {
         let request = cluster.http.post(format!("{}/signup", cluster.url(0))).body(body.clone());
         let request = request.header("Origin", "https://elsewhere.example");
-        let request = said.into_iter().fold(request, |request, said| request.header("Content-Type", said));
-        let answer = request.send().await.expect("an answer");
-        assert_eq!(answer.status(), 400, "{said:?}");
+        let request = printed.into_iter().fold(request, |request, printed| request.header("Content-Type", printed));
+        let response = request.send().await.expect("an answer");
+        assert_eq!(response.status(), 400, "{printed:?}");
     }
-    for (at, more) in
+    for (at, extra) in
         [json!({}), json!({"setup_code": "AAAAA-AAAAA-AAAAA-AAAAA"}), json!({"invite": "a"})].iter().enumerate()
     {
-        let (status, answer) = signup(&cluster, at, "mallory", more, "m").await;
-        assert_eq!((status, answer["code"].as_str()), (403, Some("forbidden")), "{more}: {answer}");
-        assert!(answer["detail"].as_str().is_some_and(|detail| detail.contains("setup-code")), "{answer}");
+        let (status, response) = signup(&cluster, at, "mallory", extra, "m").await;
+        assert_eq!((status, response["code"].as_str()), (403, Some("forbidden")), "{extra}: {response}");
+        assert!(response["detail"].as_str().is_some_and(|detail| detail.contains("setup-code")), "{response}");
     }
 
     let node = 1;
@@ -74,47 +74,47 @@ async fn the_first_account_takes_the_setup_code_and_no_other_does() {
     assert_eq!((status, first["user_id"].as_u64()), (201, Some(1)), "{first}");
     assert_eq!(signup(&cluster, 0, "ann", &with, "a").await, (201, first), "the same request, the same answer");
     for node in 0..3 {
-        let (status, answer) = signup(&cluster, node, "ben", &with, &format!("b{node}")).await;
-        assert_eq!((status, answer["code"].as_str()), (403, Some("forbidden")), "it has died: {answer}");
+        let (status, response) = signup(&cluster, node, "ben", &with, &format!("b{node}")).await;
+        assert_eq!((status, response["code"].as_str()), (403, Some("forbidden")), "it has died: {response}");
     }
     assert_eq!(signup(&cluster, 1, "ben", &json!({}), "b").await.0, 201);
     cluster.admin = cluster.log_in("ann").await;
     assert_eq!(cluster.get(2, "/admin/policy").await.1["signup_mode"], "open");
 
     // A restarted node no longer logs the code.
-    let told = |log: &str| log.matches(&code).count();
-    let before = told(&cluster.nodes[0].log_text());
+    let occurrences = |log: &str| log.matches(&code).count();
+    let before = occurrences(&cluster.nodes[0].log_text());
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
     cluster.wait_ready().await;
-    assert_eq!(told(&cluster.nodes[0].log_text()), before);
+    assert_eq!(occurrences(&cluster.nodes[0].log_text()), before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn later_accounts_take_what_the_policy_asks_for() {
+async fn later_signups_follow_the_policy() {
     let cluster = Cluster::start(3, 0).await;
     let bob = cluster.user("bob").await;
     out(&cluster, Some(&cluster.admin), &["policy", "set", "signup_mode=invite"], 0);
-    let (status, answer) = signup(&cluster, 1, "eve", &json!({}), "1").await;
-    assert_eq!((status, answer["code"].as_str()), (403, Some("forbidden")), "{answer}");
+    let (status, response) = signup(&cluster, 1, "eve", &json!({}), "1").await;
+    assert_eq!((status, response["code"].as_str()), (403, Some("forbidden")), "{response}");
     assert_eq!(cluster.post(&bob, 0, "/admin/invites", &json!({})).await.0, 403);
 
     // A retry with the same idempotency key returns the same invitation.
     let make = async |node: usize| {
         let request = cluster.http.post(format!("{}/admin/invites", cluster.url(node))).header("Idempotency-Key", "i");
-        let answer = request.bearer_auth(&cluster.admin.token).json(&json!({})).send().await.expect("an answer");
-        (answer.status().as_u16(), answer.json::<Value>().await.expect("JSON"))
+        let response = request.bearer_auth(&cluster.admin.token).json(&json!({})).send().await.expect("an answer");
+        (response.status().as_u16(), response.json::<Value>().await.expect("JSON"))
     };
-    let (status, made) = make(0).await;
-    assert_eq!(status, 201, "{made}");
-    assert_eq!(make(1).await, (201, made.clone()));
+    let (status, created) = make(0).await;
+    assert_eq!(status, 201, "{created}");
+    assert_eq!(make(1).await, (201, created.clone()));
     let listed = cluster.get(2, "/admin/invites").await.1;
-    let row = json!({"invite_id": made["invite_id"], "made_by": "admin", "expires_at": made["expires_at"]});
+    let row = json!({"invite_id": created["invite_id"], "made_by": "admin", "expires_at": created["expires_at"]});
     assert_eq!(listed, json!({"invites": [row]}));
 
-    let with = json!({"invite": made["invite"]});
-    let (status, answer) = signup(&cluster, 2, "eve", &json!({"invite": "0".repeat(40)}), "2").await;
-    assert_eq!(status, 403, "{answer}");
+    let with = json!({"invite": created["invite"]});
+    let (status, response) = signup(&cluster, 2, "eve", &json!({"invite": "0".repeat(40)}), "2").await;
+    assert_eq!(status, 403, "{response}");
     // A name conflict does not consume the invitation.
     assert_eq!(signup(&cluster, 0, "bob", &with, "3").await.0, 409);
     let (status, eve) = signup(&cluster, 0, "eve", &with, "4").await;
@@ -140,7 +140,7 @@ async fn later_accounts_take_what_the_policy_asks_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_has_the_secret_gives_a_lost_admin_a_new_password() {
+async fn cluster_secret_resets_an_admin_password() {
     let cluster = Cluster::start(1, 0).await;
     let bob = cluster.user("bob").await;
     let secret_file = cluster.dir.path().join("cluster.secret");

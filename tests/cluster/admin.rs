@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use ringmaster_harness::{Cluster, Setup, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_policy_is_set_by_an_admin_alone_and_within_bounds() {
+async fn policy_changes_require_an_admin_and_valid_values() {
     let cluster = Cluster::start(3, 2).await;
     let bob = cluster.user("bob").await;
     let node = cluster.follower().await;
@@ -16,15 +16,15 @@ async fn the_policy_is_set_by_an_admin_alone_and_within_bounds() {
 
     for call in ["policy", "drain", "remove", "rebalance", "scrub"] {
         let body = if matches!(call, "drain" | "remove") { json!({"server_id": 1}) } else { json!({}) };
-        let (status, answer) = cluster.post(&bob, node, &format!("/admin/{call}"), &body).await;
-        assert_eq!((status, &answer["code"]), (403, &json!("forbidden")), "{call}");
+        let (status, response) = cluster.post(&bob, node, &format!("/admin/{call}"), &body).await;
+        assert_eq!((status, &response["code"]), (403, &json!("forbidden")), "{call}");
     }
-    let (status, answer) = cluster.get_as(&bob, node, "/admin/policy").await;
-    assert_eq!((status, &answer["code"]), (403, &json!("forbidden")));
+    let (status, response) = cluster.get_as(&bob, node, "/admin/policy").await;
+    assert_eq!((status, &response["code"]), (403, &json!("forbidden")));
 
     for body in [json!({"copies": 0}), json!({"copies": 6}), json!({"copy": 2}), json!({"session_ttl_ms": 1})] {
-        let (status, answer) = cluster.post(&cluster.admin, node, "/admin/policy", &body).await;
-        assert_eq!((status, &answer["code"]), (400, &json!("invalid_request")), "{body}");
+        let (status, response) = cluster.post(&cluster.admin, node, "/admin/policy", &body).await;
+        assert_eq!((status, &response["code"]), (400, &json!("invalid_request")), "{body}");
     }
     assert_eq!(cluster.get(node, "/admin/policy").await.1, before, "what was refused changed nothing");
 
@@ -44,7 +44,7 @@ async fn the_policy_is_set_by_an_admin_alone_and_within_bounds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_is_drained_taken_back_and_removed() {
+async fn server_is_drained_reinstated_and_removed() {
     let cluster = Cluster::start(3, 3).await;
     let node = cluster.follower().await;
     let server = async |id: u64| -> Value {
@@ -53,8 +53,8 @@ async fn a_server_is_drained_taken_back_and_removed() {
         servers.into_iter().find(|server| server["server_id"] == id).unwrap_or(Value::Null)
     };
 
-    let told = out(&cluster, &["ring", "drain", "3"], 0);
-    assert_eq!(told, "file server 3 is draining: empty: safe to stop\n");
+    let reported = out(&cluster, &["ring", "drain", "3"], 0);
+    assert_eq!(reported, "file server 3 is draining: empty: safe to stop\n");
     let drained = server(3).await;
     let state = ["state", "leaving", "drained", "moving"].map(|field| drained[field].clone());
     assert_eq!(state, [json!("draining"), json!(true), json!(true), json!(0)]);
@@ -91,7 +91,7 @@ async fn a_server_is_drained_taken_back_and_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_server_is_seen() {
+async fn dead_server_is_reported() {
     let mut cluster = Cluster::set_up(Setup::new(3, 2).without_grace_periods()).await;
     let node = cluster.follower().await;
     let (status, written) =

@@ -8,38 +8,38 @@ use std::process::Command;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
-use ringmaster_harness::islands::{Islands, Place};
+use ringmaster_harness::namespaces::{NamespaceNetwork, NetworkLocation};
 use ringmaster_harness::{ServeProcess, until};
 
 fn start(folder: &Path, options: &[&str]) -> (ServeProcess, Value) {
-    started(ServeProcess::command(folder).arg("--json").args(options))
+    spawn(ServeProcess::command(folder).arg("--json").args(options))
 }
 
 /// The running server and its start message.
-fn started(command: &mut Command) -> (ServeProcess, Value) {
+fn spawn(command: &mut Command) -> (ServeProcess, Value) {
     let server = ServeProcess::start(command);
     let welcome = server.welcome();
     (server, welcome)
 }
 
-fn refused(folder: &Path, options: &[&str]) -> (Option<i32>, String) {
+fn run_to_exit(folder: &Path, options: &[&str]) -> (Option<i32>, String) {
     let mut server = ServeProcess::spawn(ServeProcess::command(folder).arg("--json").args(options));
     (server.wait_exit(), server.stderr())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
+async fn serve_needs_only_a_folder() {
     let ports = ServeProcess::ports();
     let port = ports[0].number().to_string();
     let home = tempfile::tempdir().expect("a folder");
     let folder = home.path().join("my files/drive");
 
-    let (alone, told) = start(&folder, &["--port", &port]);
-    let url = told["url"].as_str().expect("a url").to_owned();
+    let (process, startup) = start(&folder, &["--port", &port]);
+    let url = startup["url"].as_str().expect("a url").to_owned();
     assert_eq!(url, format!("http://127.0.0.1:{port}"));
     assert_eq!(fs::metadata(&folder).expect("made").permissions().mode() & 0o777, 0o700);
     let http = ringmaster::trust::http().build().expect("a client");
-    let login = json!({"username": told["username"], "password": told["password"]});
+    let login = json!({"username": startup["username"], "password": startup["password"]});
     let known: Value =
         http.post(format!("{url}/login")).json(&login).send().await.expect("an answer").json().await.expect("JSON");
     let token = known["token"].as_str().expect("the password is right");
@@ -51,30 +51,30 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
     .await;
     assert!(http.get(&url).send().await.expect("an answer").text().await.expect("text").contains("<title>Ringmaster"));
 
-    let (code, said) = refused(&folder, &[]);
-    assert!(code == Some(1) && said.contains("in use"), "a second one in the same folder: {code:?} {said}");
-    let (code, said) = refused(&folder, &["--port", "7999"]);
-    assert!(code == Some(2) && said.contains("omit --port"), "another port than it has: {code:?} {said}");
+    let (code, stderr) = run_to_exit(&folder, &[]);
+    assert!(code == Some(1) && stderr.contains("in use"), "a second one in the same folder: {code:?} {stderr}");
+    let (code, stderr) = run_to_exit(&folder, &["--port", "7999"]);
+    assert!(code == Some(2) && stderr.contains("omit --port"), "another port than it has: {code:?} {stderr}");
 
     // A folder with unrelated files is left unchanged.
     let other = home.path().join("other");
     fs::create_dir(&other).expect("made");
     fs::write(other.join("cluster.secret"), "precious").expect("written");
-    let (code, said) = refused(&other, &[]);
-    assert!(code == Some(2) && said.contains("is not empty"), "{code:?} {said}");
+    let (code, stderr) = run_to_exit(&other, &[]);
+    assert!(code == Some(2) && stderr.contains("is not empty"), "{code:?} {stderr}");
     assert_eq!(fs::read_to_string(other.join("cluster.secret")).expect("still there"), "precious");
 
     // Restart after a kill.
-    drop(alone);
-    let (mut alone, told) = start(&folder, &[]);
-    assert!(told.get("password").is_none() && told["url"] == url.as_str(), "{told}");
+    drop(process);
+    let (mut process, startup) = start(&folder, &[]);
+    assert!(startup.get("password").is_none() && startup["url"] == url.as_str(), "{startup}");
     until("the file is read", async || {
         let read = http.get(format!("{url}/read?path=/note")).bearer_auth(token).send().await.expect("an answer");
         read.status() == StatusCode::OK && read.text().await.is_ok_and(|text| text == "hello")
     })
     .await;
-    let ended = Command::new("kill").arg(alone.pid().to_string()).status().expect("kill is there");
-    assert!(ended.success() && alone.wait_exit() == Some(0), "SIGTERM is a good end");
+    let ended = Command::new("kill").arg(process.pid().to_string()).status().expect("kill is there");
+    assert!(ended.success() && process.wait_exit() == Some(0), "SIGTERM is a good end");
 
     // Rotate the secret, as after a leak.
     let config = folder.join("directory.toml");
@@ -99,10 +99,10 @@ async fn a_drive_grows_without_moving_a_file() {
     let ports: Vec<_> = (0..3).map(|_| ServeProcess::ports()).collect();
     let port = |machine: usize| ports[machine][0].number().to_string();
     let folder = |machine: usize| home.path().join(format!("machine {machine}"));
-    let (first, told) = start(&folder(0), &["--port", &port(0)]);
-    let text = |of: &str| told[of].as_str().unwrap_or_else(|| panic!("{of}: {told}")).to_owned();
+    let (first, startup) = start(&folder(0), &["--port", &port(0)]);
+    let text = |of: &str| startup[of].as_str().unwrap_or_else(|| panic!("{of}: {startup}")).to_owned();
     let http = ringmaster::trust::http().build().expect("a client");
-    let login = json!({"username": told["username"], "password": told["password"]});
+    let login = json!({"username": startup["username"], "password": startup["password"]});
     let known = http.post(format!("{}/login", text("url"))).json(&login).send().await.expect("an answer");
     let known: Value = known.json().await.expect("JSON");
     let token = known["token"].as_str().expect("the password is right");
@@ -114,8 +114,8 @@ async fn a_drive_grows_without_moving_a_file() {
         |secret: &Path| ["--join".to_owned(), text("join"), "--secret-file".to_owned(), secret.display().to_string()];
     let (own_port, options) = (port(1), join(&wrong));
     let options: Vec<&str> = ["--port", &own_port].into_iter().chain(options.iter().map(String::as_str)).collect();
-    let (code, said) = refused(&folder(1), &options);
-    assert!(code == Some(1) && said.contains("secret") && !folder(1).exists(), "{code:?} {said}");
+    let (code, stderr) = run_to_exit(&folder(1), &options);
+    assert!(code == Some(1) && stderr.contains("secret") && !folder(1).exists(), "{code:?} {stderr}");
 
     let secret = folder(0).join("cluster.secret");
     let others: Vec<_> = [1, 2]
@@ -129,8 +129,8 @@ async fn a_drive_grows_without_moving_a_file() {
         .collect();
     let at = |machine: usize| others[machine - 1].1["url"].as_str().expect("a url").to_owned();
     let get = async |url: String| {
-        let answer = http.get(url).bearer_auth(token).send().await.ok()?;
-        (answer.status() == StatusCode::OK).then_some(answer)
+        let response = http.get(url).bearer_auth(token).send().await.ok()?;
+        (response.status() == StatusCode::OK).then_some(response)
     };
     until("three machines take part", async || {
         let Some(cluster) = get(format!("{}/cluster", at(2))).await else { return false };
@@ -151,15 +151,15 @@ async fn a_drive_grows_without_moving_a_file() {
 
     drop(first);
     until("the others go on", async || match get(format!("{}/read?path=/note", at(2))).await {
-        Some(answer) => answer.text().await.is_ok_and(|text| text == "hello"),
+        Some(response) => response.text().await.is_ok_and(|text| text == "hello"),
         None => false,
     })
     .await;
     // The first machine restarts at another address, which it advertises.
-    let (_first, told) = start(&folder(0), &["--at", "127.0.0.2"]);
-    assert_eq!(told["url"], format!("http://127.0.0.2:{}", port(0)));
+    let (_first, startup) = start(&folder(0), &["--at", "127.0.0.2"]);
+    assert_eq!(startup["url"], format!("http://127.0.0.2:{}", port(0)));
     until("the others know where it is", async || match get(format!("{}/cluster", at(2))).await {
-        Some(answer) => answer.text().await.is_ok_and(|text| text.contains("//127.0.0.2:")),
+        Some(response) => response.text().await.is_ok_and(|text| text.contains("//127.0.0.2:")),
         None => false,
     })
     .await;
@@ -167,25 +167,28 @@ async fn a_drive_grows_without_moving_a_file() {
 
 /// Follows docs/use/getting-started.md on a private network: users get TLS without anyone creating a certificate.
 #[tokio::test(flavor = "multi_thread")]
-async fn three_machines_speak_tls_with_nothing_to_issue() {
-    let Some(islands) = Islands::rise(3) else { return };
+async fn three_machines_use_tls_without_manual_certificates() {
+    let Some(islands) = NamespaceNetwork::create(3) else { return };
     let home = tempfile::tempdir().expect("a folder");
     let machine = |at: usize, options: &[&str]| {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &islands.namespace(at), env!("CARGO_BIN_EXE_ringmaster"), "--json", "serve"]);
-        command.arg(home.path().join(at.to_string())).args(["--at", &islands.address(Place::Island(at))]).args(options);
-        started(&mut command)
+        command
+            .arg(home.path().join(at.to_string()))
+            .args(["--at", &islands.address(NetworkLocation::Namespace(at))])
+            .args(options);
+        spawn(&mut command)
     };
-    let (first, told) = machine(0, &[]);
-    let text = |of: &str| told[of].as_str().unwrap_or_else(|| panic!("{of}: {told}")).to_owned();
-    assert_eq!(text("url"), format!("https://{}:7400", islands.address(Place::Island(0))));
+    let (first, startup) = machine(0, &[]);
+    let text = |of: &str| startup[of].as_str().unwrap_or_else(|| panic!("{of}: {startup}")).to_owned();
+    assert_eq!(text("url"), format!("https://{}:7400", islands.address(NetworkLocation::Namespace(0))));
     let (join, secret) = (text("join"), home.path().join("0/cluster.secret"));
     let secret = secret.to_str().expect("UTF-8");
     let others: Vec<_> = [1, 2].map(|at| machine(at, &["--join", &join, "--secret-file", secret])).into();
 
     let run = async |arguments: &[&str], trust: bool| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
-        let urls: Vec<_> = others.iter().map(|(_, told)| told["url"].as_str().expect("a url")).collect();
+        let urls: Vec<_> = others.iter().map(|(_, startup)| startup["url"].as_str().expect("a url")).collect();
         command
             .args(arguments)
             .env("RINGMASTER_URL", urls.join(","))
@@ -201,24 +204,24 @@ async fn three_machines_speak_tls_with_nothing_to_issue() {
             String::from_utf8_lossy(&ended.stdout).into_owned() + &String::from_utf8_lossy(&ended.stderr),
         )
     };
-    let (code, said) = run(&["login", "admin"], false).await;
-    assert!(code == Some(1) && said.contains("--ca-file"), "{code:?} {said}");
+    let (code, stderr) = run(&["login", "admin"], false).await;
+    assert!(code == Some(1) && stderr.contains("--ca-file"), "{code:?} {stderr}");
     until("the others take part", async || run(&["login", "admin"], true).await.0 == Some(0)).await;
     let json = async |arguments: &[&str]| {
-        let (_, said) = run(&[&["--json"], arguments].concat(), false).await;
-        serde_json::from_str::<Value>(said.lines().next().unwrap_or_default()).unwrap_or_default()
+        let (_, stderr) = run(&[&["--json"], arguments].concat(), false).await;
+        serde_json::from_str::<Value>(stderr.lines().next().unwrap_or_default()).unwrap_or_default()
     };
     until("three file servers take part", async || {
         json(&["ring", "status"]).await["servers"].as_array().is_some_and(|servers| servers.len() == 3)
     })
     .await;
     assert_eq!(run(&["policy", "set", "copies=2"], false).await.0, Some(0));
-    let (code, said) = run(&["put", secret, "/note"], false).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, stderr) = run(&["put", secret, "/note"], false).await;
+    assert_eq!(code, Some(0), "{stderr}");
 
     drop(first);
-    let (code, said) = run(&["cat", "/note"], false).await;
-    assert_eq!((code, said), (Some(0), fs::read_to_string(secret).expect("text")));
+    let (code, stderr) = run(&["cat", "/note"], false).await;
+    assert_eq!((code, stderr), (Some(0), fs::read_to_string(secret).expect("text")));
     // The machine restarts with its settings and a new certificate from the same CA.
     let (_first, _) = machine(0, &[]);
     until("all three serve", async || {

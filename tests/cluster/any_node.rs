@@ -14,11 +14,11 @@ async fn curl_put_at_a_follower() {
     let cluster = Cluster::start(3, 3).await;
     let follower = cluster.follower().await;
     for size in SIZES {
-        let (file, bytes) = file_of(&cluster, size);
+        let (file, bytes) = input_file(&cluster, size);
         let url = format!("{}/write?path=/curl/{size}", cluster.url(follower));
         let output = run("curl", &["-sS", "-fL", "-H", &bearer(&cluster), "-T", &file, &url]);
         assert!(output.status.success(), "{size}: {}", String::from_utf8_lossy(&output.stderr));
-        same_everywhere(&cluster, &format!("/curl/{size}"), &bytes).await;
+        assert_readable_everywhere(&cluster, &format!("/curl/{size}"), &bytes).await;
     }
 }
 
@@ -27,14 +27,14 @@ async fn curl_form_and_chunked_at_a_follower() {
     let cluster = Cluster::start(3, 3).await;
     let follower = cluster.follower().await;
     for size in SIZES {
-        let (file, bytes) = file_of(&cluster, size);
+        let (file, bytes) = input_file(&cluster, size);
         let url = format!("{}/write?path=/form/{size}", cluster.url(follower));
         let output = run(
             "curl",
             &["-sS", "-fL", "-H", &bearer(&cluster), "-F", &format!("file=@{file};type=text/x-test"), &url],
         );
         assert!(output.status.success(), "{size}: {}", String::from_utf8_lossy(&output.stderr));
-        same_everywhere(&cluster, &format!("/form/{size}"), &bytes).await;
+        assert_readable_everywhere(&cluster, &format!("/form/{size}"), &bytes).await;
         let stat = cluster.get(0, &format!("/stat?path=/form/{size}")).await.1;
         assert_eq!(stat["content_type"], "text/x-test");
 
@@ -43,7 +43,7 @@ async fn curl_form_and_chunked_at_a_follower() {
             format!("curl -sS -fL -H '{}' -H 'Transfer-Encoding: chunked' -T - '{url}' < '{file}'", bearer(&cluster));
         let output = run("sh", &["-c", &command]);
         assert!(output.status.success(), "{size}: {}", String::from_utf8_lossy(&output.stderr));
-        same_everywhere(&cluster, &format!("/chunked/{size}"), &bytes).await;
+        assert_readable_everywhere(&cluster, &format!("/chunked/{size}"), &bytes).await;
     }
 }
 
@@ -52,13 +52,13 @@ async fn wget_at_a_follower() {
     let cluster = Cluster::start(3, 3).await;
     let follower = cluster.follower().await;
     for size in SIZES {
-        let (file, bytes) = file_of(&cluster, size);
+        let (file, bytes) = input_file(&cluster, size);
         let url = format!("{}/write?path=/wget/{size}", cluster.url(follower));
         let header = format!("--header={}", bearer(&cluster));
         let output =
             run("wget", &["-q", "-O", "/dev/null", "--method=PUT", &header, &format!("--body-file={file}"), &url]);
         assert!(output.status.success(), "{size}: {}", String::from_utf8_lossy(&output.stderr));
-        same_everywhere(&cluster, &format!("/wget/{size}"), &bytes).await;
+        assert_readable_everywhere(&cluster, &format!("/wget/{size}"), &bytes).await;
         let back = format!("{file}.back");
         let url = format!("{}/read?path=/wget/{size}", cluster.url(follower));
         assert!(run("wget", &["-q", "-O", &back, &header, &url]).status.success());
@@ -86,21 +86,21 @@ print(answer.status_code, answer.text)
 sys.exit(0 if answer.status_code == 201 else 1)
 "#;
     for size in SIZES {
-        let (file, bytes) = file_of(&cluster, size);
+        let (file, bytes) = input_file(&cluster, size);
         for kind in ["bytes", "generator"] {
             let url = format!("{}/write?path=/python/{kind}/{size}", cluster.url(follower));
             let output = run(python, &["-c", script, kind, &cluster.admin.token, &url, &file]);
             assert!(output.status.success(), "{kind} {size}: {}", String::from_utf8_lossy(&output.stdout));
-            same_everywhere(&cluster, &format!("/python/{kind}/{size}"), &bytes).await;
+            assert_readable_everywhere(&cluster, &format!("/python/{kind}/{size}"), &bytes).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_upload_is_told_why() {
+async fn rejected_upload_receives_the_reason() {
     let cluster = Cluster::start(3, 3).await;
     let follower = cluster.follower().await;
-    let (file, _) = file_of(&cluster, 5_000_000);
+    let (file, _) = input_file(&cluster, 5_000_000);
     let url = format!("{}/write?path=/here", cluster.url(follower));
     assert!(run("curl", &["-sS", "-fL", "-H", &bearer(&cluster), "-T", &file, &url]).status.success());
     // The file now exists. The client must receive the reason, whether or not it has sent the body.
@@ -113,14 +113,14 @@ async fn a_refused_upload_is_told_why() {
     assert!(String::from_utf8_lossy(&output.stdout).contains("unauthenticated"));
 }
 
-async fn same_everywhere(cluster: &Cluster, path: &str, bytes: &[u8]) {
+async fn assert_readable_everywhere(cluster: &Cluster, path: &str, bytes: &[u8]) {
     for node in 0..cluster.nodes.len() {
         let read = cluster.read(&cluster.admin, node, path).await;
         assert!(read.as_deref() == Ok(bytes), "{path} at node {node}: {:?}", read.map(|read| read.len()));
     }
 }
 
-fn file_of(cluster: &Cluster, size: usize) -> (String, Vec<u8>) {
+fn input_file(cluster: &Cluster, size: usize) -> (String, Vec<u8>) {
     let bytes = noise(size as u64, size);
     let file = cluster.dir.path().join(format!("input-{size}"));
     fs::write(&file, &bytes).expect("the input is written");

@@ -15,19 +15,19 @@ use ringmaster::trust::Identity;
 use ringmaster_harness::{Cluster, PASSWORD, Setup, User, files_below, noise, sha256, until};
 
 /// The exit code, JSON output and standard error of a command.
-pub(crate) struct Run {
+pub(crate) struct CliResult {
     pub(crate) code: Option<i32>,
     pub(crate) out: Value,
     pub(crate) err: String,
 }
 
 /// Runs `ringmaster` with these arguments against a cluster.
-pub(crate) async fn cli(cluster: &Cluster, args: &[&str]) -> Run {
+pub(crate) async fn cli(cluster: &Cluster, args: &[&str]) -> CliResult {
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
     run(&urls.join(","), &cluster.admin.token, args).await
 }
 
-pub(crate) async fn run(urls: &str, token: &str, args: &[&str]) -> Run {
+pub(crate) async fn run(urls: &str, token: &str, args: &[&str]) -> CliResult {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     command
         .arg("--json")
@@ -37,7 +37,7 @@ pub(crate) async fn run(urls: &str, token: &str, args: &[&str]) -> Run {
         .env("XDG_CONFIG_HOME", env!("CARGO_TARGET_TMPDIR"));
     let output: Output =
         tokio::task::spawn_blocking(move || command.output()).await.expect("it runs").expect("it starts");
-    Run {
+    CliResult {
         code: output.status.code(),
         out: serde_json::from_slice(&output.stdout).unwrap_or(Value::Null),
         err: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -50,7 +50,7 @@ pub(crate) async fn back_up(cluster: &Cluster, dir: &Path) -> Value {
     done.out
 }
 
-pub(crate) async fn verify(dir: &Path) -> Run {
+pub(crate) async fn verify(dir: &Path) -> CliResult {
     run("http://127.0.0.1:1", "none", &["verify", text(dir)]).await
 }
 
@@ -58,19 +58,19 @@ pub(crate) fn text(path: &Path) -> &str {
     path.to_str().expect("a path in UTF-8")
 }
 
-pub(crate) fn quick(nodes: usize, servers: usize) -> Setup {
+pub(crate) fn fast_setup(nodes: usize, servers: usize) -> Setup {
     Setup::new(nodes, servers).with("RINGMASTER__REPLICATION__INTERVAL", "1s").with("RINGMASTER__GARBAGE__LINGER", "1s")
 }
 
 /// Starts a cluster without accounts.
-pub(crate) async fn unused(nodes: usize, servers: usize) -> Cluster {
-    let mut cluster = Cluster::prepare(&quick(nodes, servers));
+pub(crate) async fn empty_cluster(nodes: usize, servers: usize) -> Cluster {
+    let mut cluster = Cluster::prepare(&fast_setup(nodes, servers));
     cluster.start_all();
     cluster.wait_ready().await;
     cluster
 }
 
-pub(crate) async fn restore(dir: &Path, into: &Cluster) -> Run {
+pub(crate) async fn restore(dir: &Path, into: &Cluster) -> CliResult {
     let config = into.nodes[0].config.clone();
     run("http://127.0.0.1:1", "none", &["restore", text(dir), "--config", text(&config)]).await
 }
@@ -80,7 +80,7 @@ pub(crate) async fn login(cluster: &Cluster, name: &str) -> User {
 }
 
 /// Lists all files that a user can access, following the pagination.
-async fn all(cluster: &Cluster, user: &User) -> Vec<Value> {
+async fn list_all(cluster: &Cluster, user: &User) -> Vec<Value> {
     let (mut found, mut call) = (Vec::new(), "/all?limit=100".to_owned());
     loop {
         let (status, page) = cluster.get_as(user, 0, &call).await;
@@ -96,11 +96,11 @@ async fn all(cluster: &Cluster, user: &User) -> Vec<Value> {
 /// Reads every file of a user and checks its SHA-256. Returns the number of files.
 pub(crate) async fn read_all(cluster: &Cluster, user: &User) -> usize {
     let mut files = 0;
-    for stat in all(cluster, user).await.iter().filter(|stat| stat["kind"] == "file") {
+    for stat in list_all(cluster, user).await.iter().filter(|stat| stat["kind"] == "file") {
         let call = format!("{}/read?file_id={}", cluster.url(0), stat["file_id"]);
-        let answer = cluster.http.get(call).bearer_auth(&user.token).send().await.expect("an answer");
-        assert_eq!(answer.status().as_u16(), 200, "{stat}");
-        let bytes = answer.bytes().await.expect("the bytes");
+        let response = cluster.http.get(call).bearer_auth(&user.token).send().await.expect("an answer");
+        assert_eq!(response.status().as_u16(), 200, "{stat}");
+        let bytes = response.bytes().await.expect("the bytes");
         assert_eq!(stat["sha256"].as_str(), Some(sha256(&bytes).as_str()), "{stat}");
         files += 1;
     }
@@ -108,7 +108,7 @@ pub(crate) async fn read_all(cluster: &Cluster, user: &User) -> usize {
 }
 
 pub(crate) async fn write(cluster: &Cluster, path: &str, bytes: Vec<u8>) -> Value {
-    let (status, stat) = cluster.insist_put(&cluster.admin, 0, &format!("/write?path={path}"), &bytes).await;
+    let (status, stat) = cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path={path}"), &bytes).await;
     assert_eq!(status, 201, "{stat}");
     stat
 }
@@ -122,16 +122,16 @@ fn size_of(at: u64) -> usize {
     }
 }
 
-struct Change {
+struct AcknowledgedChange {
     path: String,
     /// The SHA-256 of the new content, or `None` for a deletion.
     digest: Option<String>,
-    asked: Instant,
+    sent_at: Instant,
     acknowledged: Instant,
 }
 
 /// Writes, updates and deletes this writer's files until `stop`. Returns the acknowledged changes in order.
-async fn load(cluster: Arc<Cluster>, writer: u64, stop: Arc<AtomicBool>) -> Vec<Change> {
+async fn load(cluster: Arc<Cluster>, writer: u64, stop: Arc<AtomicBool>) -> Vec<AcknowledgedChange> {
     let mut changes = Vec::new();
     for number in 0.. {
         if stop.load(Ordering::Relaxed) {
@@ -139,18 +139,18 @@ async fn load(cluster: Arc<Cluster>, writer: u64, stop: Arc<AtomicBool>) -> Vec<
         }
         let path = format!("/load/{writer}-{}", number % 7);
         let bytes = noise(writer * 100_000 + number, 20_000);
-        let (admin, node, asked) = (&cluster.admin, (number % 3) as usize, Instant::now());
-        let (status, answer) = match number % 3 {
-            0 => cluster.insist_put(admin, node, &format!("/write?path={path}"), &bytes).await,
-            1 => cluster.insist_put(admin, node, &format!("/update?path={path}"), &bytes).await,
-            _ => cluster.insist(admin, node, "/delete", &json!({"path": path})).await,
+        let (admin, node, sent_at) = (&cluster.admin, (number % 3) as usize, Instant::now());
+        let (status, response) = match number % 3 {
+            0 => cluster.put_with_retry(admin, node, &format!("/write?path={path}"), &bytes).await,
+            1 => cluster.put_with_retry(admin, node, &format!("/update?path={path}"), &bytes).await,
+            _ => cluster.post_with_retry(admin, node, "/delete", &json!({"path": path})).await,
         };
         if status < 300 {
             let digest = (number % 3 < 2).then(|| sha256(&bytes));
-            changes.push(Change { path, digest, asked, acknowledged: Instant::now() });
+            changes.push(AcknowledgedChange { path, digest, sent_at, acknowledged: Instant::now() });
         } else {
             // The file was missing, or already existed.
-            assert!(matches!(status, 404 | 409), "{status} {answer}");
+            assert!(matches!(status, 404 | 409), "{status} {response}");
         }
     }
     changes
@@ -158,9 +158,9 @@ async fn load(cluster: Arc<Cluster>, writer: u64, stop: Arc<AtomicBool>) -> Vec<
 
 /// Asserts that each restored file reflects either the last change acknowledged before the backup began, or a later
 /// change sent before it ended.
-fn expect_one_moment(changes: &[Change], restored: &[Value], (began, ended): (Instant, Instant)) {
+fn assert_point_in_time(changes: &[AcknowledgedChange], restored: &[Value], (began, ended): (Instant, Instant)) {
     let mut possible: BTreeMap<&str, Vec<Option<&str>>> = BTreeMap::new();
-    for change in changes.iter().filter(|change| change.asked < ended) {
+    for change in changes.iter().filter(|change| change.sent_at < ended) {
         let states = possible.entry(&change.path).or_insert_with(|| vec![None]);
         if change.acknowledged < began {
             states.clear();
@@ -194,7 +194,7 @@ async fn expect_stable(cluster: &Cluster, admin: &User, written: &[(Value, u64)]
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_under_load_is_restored_byte_for_byte() {
-    let old = Arc::new(Cluster::set_up(quick(3, 3)).await);
+    let old = Arc::new(Cluster::set_up(fast_setup(3, 3)).await);
     let bob = old.user("bob").await;
     let mut written = Vec::new();
     for at in 0..40 {
@@ -202,21 +202,22 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
         written.push((write(&old, &path, noise(at, size_of(at))).await, at));
     }
     let share = json!({"path": "/stable/7", "username": "bob", "permission": "write"});
-    assert_eq!(old.insist(&old.admin, 1, "/share", &share).await.0, 200);
-    let (status, lock) = old.insist(&old.admin, 0, "/lock", &json!({"path": "/stable/8", "ttl_ms": 3_600_000})).await;
+    assert_eq!(old.post_with_retry(&old.admin, 1, "/share", &share).await.0, 200);
+    let (status, lock) =
+        old.post_with_retry(&old.admin, 0, "/lock", &json!({"path": "/stable/8", "ttl_ms": 3_600_000})).await;
     assert_eq!(status, 200, "{lock}");
     write(&old, "/gone", noise(1, 10)).await;
-    assert_eq!(old.insist_put(&old.admin, 0, "/update?path=/gone", b"again").await.0, 200);
-    assert_eq!(old.insist(&old.admin, 1, "/delete", &json!({"path": "/gone"})).await.0, 204);
+    assert_eq!(old.put_with_retry(&old.admin, 0, "/update?path=/gone", b"again").await.0, 200);
+    assert_eq!(old.post_with_retry(&old.admin, 1, "/delete", &json!({"path": "/gone"})).await.0, 204);
 
     let dir = old.dir.path().join("backup");
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (1..=4).map(|writer| tokio::spawn(load(old.clone(), writer, stop.clone()))).collect();
-    until("the load is under way", async || all(&old, &old.admin).await.len() > 45).await;
+    until("the load is under way", async || list_all(&old, &old.admin).await.len() > 45).await;
     // Guarantees an old version and a trashed file, regardless of the load's progress.
     write(&old, "/gone", b"first".to_vec()).await;
-    assert_eq!(old.insist_put(&old.admin, 0, "/update?path=/gone", b"second").await.0, 200);
-    assert_eq!(old.insist(&old.admin, 0, "/delete", &json!({"path": "/gone"})).await.0, 204);
+    assert_eq!(old.put_with_retry(&old.admin, 0, "/update?path=/gone", b"second").await.0, 200);
+    assert_eq!(old.post_with_retry(&old.admin, 0, "/delete", &json!({"path": "/gone"})).await.0, 204);
     let began = Instant::now();
     let first = back_up(&old, &dir).await;
     let ended = Instant::now();
@@ -226,7 +227,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     for writer in writers {
         changes.extend(writer.await.expect("a writer ends"));
     }
-    let during = changes.iter().filter(|change| change.asked > began && change.acknowledged < ended).count();
+    let during = changes.iter().filter(|change| change.sent_at > began && change.acknowledged < ended).count();
     println!("{during} of {} changes were made during the backup: {first}", changes.len());
     assert!(during >= 4, "{during} changes were made during the backup: it stands in the way of the service");
 
@@ -242,7 +243,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     assert_eq!(verified.out["backups"].as_array().map(Vec::len), Some(3), "{}", verified.out);
 
     // The first backup, taken under load, is restored into one cluster, and the last into another.
-    let mut under_load = unused(1, 2).await;
+    let mut under_load = empty_cluster(1, 2).await;
     let entry = first["applied_index"].to_string();
     let config = under_load.nodes[0].config.clone();
     let arguments = ["restore", text(&dir), "--config", text(&config), "--index", &entry];
@@ -252,22 +253,22 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     assert_eq!(restored.out["contents"], first["extents"], "{}", restored.out);
     assert!(read_all(&under_load, &admin).await >= 40);
     expect_stable(&under_load, &admin, &written[..40]).await;
-    let files = all(&under_load, &admin).await.into_iter().filter(|stat| stat["kind"] == "file");
-    expect_one_moment(&changes, &files.collect::<Vec<_>>(), (began, ended));
+    let files = list_all(&under_load, &admin).await.into_iter().filter(|stat| stat["kind"] == "file");
+    assert_point_in_time(&changes, &files.collect::<Vec<_>>(), (began, ended));
     under_load.nodes[0].kill();
     let sound = verify(&under_load.nodes[0].data).await;
     assert_eq!(sound.code, Some(0), "{} {}", sound.out, sound.err);
 
     // A killed restore resumes when it is run again.
-    let new = unused(3, 3).await;
+    let new = empty_cluster(3, 3).await;
     let mut child = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(["restore", text(&dir), "--parallel", "1", "--config", text(&new.nodes[0].config)])
         .spawn()
         .expect("it starts");
     let operator = new.member(Identity::Operator);
     until("the restore is under way", async || {
-        let answer = operator.get(format!("{}/restore", new.member_url(1))).send().await;
-        let status: Value = answer.expect("an answer").json().await.expect("JSON");
+        let response = operator.get(format!("{}/restore", new.member_url(1))).send().await;
+        let status: Value = response.expect("an answer").json().await.expect("JSON");
         status["state"] == "restoring"
     })
     .await;
@@ -287,15 +288,15 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     // Grants survive and locks do not. Fences and ids keep increasing.
     let bob_now = login(&new, "bob").await;
     assert_eq!(bob_now.id, bob.id);
-    let shared = all(&new, &bob_now).await;
+    let shared = list_all(&new, &bob_now).await;
     assert_eq!(shared.iter().filter(|stat| stat["kind"] == "file").count(), 1, "{shared:?}");
-    let (status, now) = new.insist_put(&bob_now, 1, "/update?owner=admin&path=/stable/7", b"bob's").await;
+    let (status, now) = new.put_with_retry(&bob_now, 1, "/update?owner=admin&path=/stable/7", b"bob's").await;
     assert_eq!(status, 200, "{now}");
     assert!(now["version"].as_u64() > Some(1 << 32), "versions skip those that may have been lost: {now}");
-    let (status, locked) = new.insist(&admin, 2, "/lock", &json!({"path": "/stable/8"})).await;
+    let (status, locked) = new.post_with_retry(&admin, 2, "/lock", &json!({"path": "/stable/8"})).await;
     assert_eq!(status, 200, "{locked}");
     assert!(locked["fence"].as_u64() > lock["fence"].as_u64(), "{locked}");
-    let (status, fresh) = new.insist_put(&admin, 0, "/write?path=/fresh", b"fresh").await;
+    let (status, fresh) = new.put_with_retry(&admin, 0, "/write?path=/fresh", b"fresh").await;
     assert_eq!(status, 201, "{fresh}");
     assert!(written.iter().all(|(stat, _)| fresh["file_id"].as_u64() > stat["file_id"].as_u64()), "{fresh}");
     let eve = new.user("eve").await;
@@ -305,8 +306,8 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn until_a_restore_has_ended_everybody_else_is_told_so() {
-    let (old, new) = (Cluster::set_up(quick(1, 2)).await, unused(1, 2).await);
+async fn requests_are_rejected_during_a_restore() {
+    let (old, new) = (Cluster::set_up(fast_setup(1, 2)).await, empty_cluster(1, 2).await);
     write(&old, "/a", noise(1, 1000)).await;
     let dir = old.dir.path().join("backup");
     back_up(&old, &dir).await;
@@ -324,9 +325,9 @@ async fn until_a_restore_has_ended_everybody_else_is_told_so() {
     assert_eq!(begin(new.member(Identity::Operator)).await.expect("an answer").status().as_u16(), 204);
     let body = json!({"username": "eve", "password": PASSWORD});
     for call in ["/signup", "/login"] {
-        let answer = new.http.post(format!("{}{call}", new.url(0))).json(&body).send().await.expect("an answer");
-        assert_eq!(answer.status().as_u16(), 503, "{call}");
-        let problem: Value = answer.json().await.expect("JSON");
+        let response = new.http.post(format!("{}{call}", new.url(0))).json(&body).send().await.expect("an answer");
+        assert_eq!(response.status().as_u16(), 503, "{call}");
+        let problem: Value = response.json().await.expect("JSON");
         assert_eq!(problem["code"], "restoring", "{problem}");
     }
     let (status, problem) = new.get_as(&old.admin, 0, "/all").await;
@@ -335,20 +336,20 @@ async fn until_a_restore_has_ended_everybody_else_is_told_so() {
     assert!(other.code == Some(1) && other.err.contains("another backup"), "{}", other.err);
 
     // A cluster in use refuses a restore.
-    let used = Cluster::set_up(quick(1, 1)).await;
+    let used = Cluster::set_up(fast_setup(1, 1)).await;
     let refused = restore(&dir, &used).await;
     assert!(refused.code == Some(1) && refused.err.contains("in use"), "{}", refused.err);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
-    let cluster = Cluster::set_up(quick(1, 2)).await;
+    let cluster = Cluster::set_up(fast_setup(1, 2)).await;
     for at in 1..4 {
         write(&cluster, &format!("/{at}"), noise(at, 50_000)).await;
     }
     let dir = cluster.dir.path().join("backup");
     back_up(&cluster, &dir).await;
-    let new = unused(1, 2).await;
+    let new = empty_cluster(1, 2).await;
     let only = |below: &str| files_below(&dir.join(below)).pop().expect("a file");
     let flip = |path: &PathBuf, at: usize| {
         let mut bytes = fs::read(path).expect("it is there");
@@ -361,9 +362,9 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
         let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
         for refused in [verify(&dir).await, restore(&dir, &new).await] {
             assert_eq!(refused.code, Some(1), "{name}: {}", refused.err);
-            let told =
+            let reported =
                 refused.err.contains("damaged") || refused.err.contains("refers to an index that does not exist");
-            assert!(refused.err.contains(name) && told, "{name}: {}", refused.err);
+            assert!(refused.err.contains(name) && reported, "{name}: {}", refused.err);
         }
         flip(path, at);
     }
@@ -373,7 +374,7 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
         assert!(refused.code == Some(1) && refused.err.contains("is missing"), "{}", refused.err);
     }
     // A partial restore recovers the rest and reports the omitted files.
-    let poorer = unused(1, 2).await;
+    let poorer = empty_cluster(1, 2).await;
     let config = poorer.nodes[0].config.clone();
     let args = ["restore", text(&dir), "--config", text(&config), "--without-damaged"];
     let restored = run("http://127.0.0.1:1", "none", &args).await;
@@ -408,8 +409,8 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
-    let mut cluster = Cluster::set_up(quick(1, 2)).await;
+async fn interrupted_backup_keeps_the_previous_one_and_resumes() {
+    let mut cluster = Cluster::set_up(fast_setup(1, 2)).await;
     write(&cluster, "/first", noise(1, 10_000)).await;
     let dir = cluster.dir.path().join("backup");
     back_up(&cluster, &dir).await;

@@ -10,21 +10,21 @@ use serde_json::{Value, json};
 use ringmaster_harness::{Cluster, Port, Process, Setup};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests() {
+async fn rejects_invalid_requests() {
     let cluster = Cluster::set_up(Setup::new(3, 2).with("RINGMASTER__LIMITS__MAX_FILE_BYTES", "100000")).await;
     let admin = &cluster.admin;
     let long = "x".repeat(256);
     let deep = "/d".repeat(129);
     for node in 0..3 {
         for path in ["/a/../b", "/./a", "/a//b", "/a/", "/nul%00", "/tab%09", "", &format!("/{long}"), &deep, "/%FF"] {
-            let (status, answer) = cluster.put(admin, node, &format!("/write?path={path}"), "x", &[]).await;
-            let code = answer["code"].as_str().unwrap_or("").to_owned();
+            let (status, response) = cluster.put(admin, node, &format!("/write?path={path}"), "x", &[]).await;
+            let code = response["code"].as_str().unwrap_or("").to_owned();
             assert!(
                 status == 400 && (code == "invalid_path" || code == "invalid_request"),
-                "{path}: {status} {answer}"
+                "{path}: {status} {response}"
             );
-            assert!(answer["detail"].as_str().is_some_and(|detail| detail.len() > 10), "{answer}");
-            assert!(answer["request_id"].as_str().is_some_and(|id| !id.is_empty()), "{answer}");
+            assert!(response["detail"].as_str().is_some_and(|detail| detail.len() > 10), "{response}");
+            assert!(response["request_id"].as_str().is_some_and(|id| !id.is_empty()), "{response}");
         }
         for (call, status, code) in [
             ("/stat?file_id=999999", 404, "not_found"),
@@ -40,30 +40,30 @@ async fn requests() {
             ("/no-such-call", 404, "not_found"),
             ("/write?path=/x", 405, "method_not_allowed"),
         ] {
-            let (got, answer) = cluster.get(node, call).await;
-            assert_eq!((got, answer["code"].as_str()), (status, Some(code)), "{call}: {answer}");
+            let (got, response) = cluster.get(node, call).await;
+            assert_eq!((got, response["code"].as_str()), (status, Some(code)), "{call}: {response}");
         }
-        let (status, answer) = cluster.put(admin, node, "/write?path=/big", vec![b'x'; 100_001], &[]).await;
-        assert_eq!((status, answer["code"].as_str()), (413, Some("too_large")), "{answer}");
+        let (status, response) = cluster.put(admin, node, "/write?path=/big", vec![b'x'; 100_001], &[]).await;
+        assert_eq!((status, response["code"].as_str()), (413, Some("too_large")), "{response}");
         let pieces = futures_util::stream::iter((0..101).map(|_| Ok::<_, std::io::Error>(vec![b'x'; 1000])));
-        let (status, answer) =
+        let (status, response) =
             cluster.put(admin, node, "/write?path=/big", reqwest::Body::wrap_stream(pieces), &[]).await;
-        assert_eq!((status, answer["code"].as_str()), (413, Some("too_large")), "{answer}");
+        assert_eq!((status, response["code"].as_str()), (413, Some("too_large")), "{response}");
         let digest = [("Repr-Digest", "sha-256=:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=:")];
-        let (status, answer) = cluster.put(admin, node, "/write?path=/digest", "x", &digest).await;
-        assert_eq!((status, answer["code"].as_str()), (422, Some("checksum_mismatch")), "{answer}");
+        let (status, response) = cluster.put(admin, node, "/write?path=/digest", "x", &digest).await;
+        assert_eq!((status, response["code"].as_str()), (422, Some("checksum_mismatch")), "{response}");
         for body in ["{", "[]", "{\"path\": 7}", "null", "{\"username\": \"\\u0000\"}"] {
             let request = cluster.http.post(format!("{}/mkdir", cluster.url(node))).bearer_auth(&admin.token);
-            let answer = request.body(body).send().await.expect("an answer");
-            let (status, answer) = (answer.status().as_u16(), answer.json::<Value>().await.expect("a problem"));
-            assert_eq!((status, answer["code"].as_str()), (400, Some("invalid_request")), "{body}: {answer}");
+            let response = request.body(body).send().await.expect("an answer");
+            let (status, response) = (response.status().as_u16(), response.json::<Value>().await.expect("a problem"));
+            assert_eq!((status, response["code"].as_str()), (400, Some("invalid_request")), "{body}: {response}");
         }
         let huge = format!("{{\"path\": \"{}\"}}", "y".repeat(2 << 20));
         let request = cluster.http.post(format!("{}/mkdir", cluster.url(node))).bearer_auth(&admin.token);
         assert_eq!(request.body(huge).send().await.expect("an answer").status(), 413);
-        let (status, answer) =
+        let (status, response) =
             cluster.post(admin, node, "/signup", &json!({"username": "admin", "password": "correct horse"})).await;
-        assert_eq!((status, answer["code"].as_str()), (409, Some("already_exists")), "{answer}");
+        assert_eq!((status, response["code"].as_str()), (409, Some("already_exists")), "{response}");
         for (name, password) in [
             ("x", "short"),
             ("x", "Password1"),
@@ -75,20 +75,20 @@ async fn requests() {
             ("a/b", "long enough"),
             ("a:b", "long enough"),
         ] {
-            let (status, answer) =
+            let (status, response) =
                 cluster.post(admin, node, "/signup", &json!({"username": name, "password": password})).await;
-            assert_eq!((status, answer["code"].as_str()), (400, Some("invalid_request")), "{answer}");
+            assert_eq!((status, response["code"].as_str()), (400, Some("invalid_request")), "{response}");
         }
-        let (status, answer) =
+        let (status, response) =
             cluster.post(admin, node, "/login", &json!({"username": "admin", "password": "wrong password"})).await;
-        assert_eq!((status, answer["code"].as_str()), (401, Some("unauthenticated")), "{answer}");
+        assert_eq!((status, response["code"].as_str()), (401, Some("unauthenticated")), "{response}");
         // Truncated bodies, with `Content-Length` and chunked.
         for head in [
             "Content-Length: 5000\r\n\r\n12345",
             "Transfer-Encoding: chunked\r\n\r\n5\r\n12345\r\n",
             "Content-Length: nonsense\r\n\r\n",
         ] {
-            let answer = raw(
+            let response = send_raw(
                 &cluster,
                 node,
                 &format!(
@@ -96,7 +96,7 @@ async fn requests() {
                     admin.token
                 ),
             );
-            assert!(!answer.starts_with("HTTP/1.1 2"), "{answer}");
+            assert!(!response.starts_with("HTTP/1.1 2"), "{response}");
         }
     }
     assert_eq!(cluster.get(0, "/all").await.1["files"], json!([]), "nothing of it became visible");
@@ -116,54 +116,54 @@ async fn an_interrupted_resumable_upload_is_marked_as_retryable() {
         "PATCH {location} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {token}\r\nTus-Resumable: 1.0.0\r\n\
          Upload-Offset: 0\r\nContent-Type: application/offset+octet-stream\r\nContent-Length: 100\r\n\r\ntoo short"
     );
-    let response = raw(&cluster, 0, &request).to_lowercase();
+    let response = send_raw(&cluster, 0, &request).to_lowercase();
     assert!(response.starts_with("http/1.1 400") && response.contains("\r\nretry-after: "), "{response}");
 }
 
 /// Sends the text, closes the sending side, and reads what comes back.
-fn raw(cluster: &Cluster, node: usize, text: &str) -> String {
+fn send_raw(cluster: &Cluster, node: usize, text: &str) -> String {
     let address = cluster.url(node).trim_start_matches("http://").to_owned();
     let mut connection = TcpStream::connect(address).expect("the node listens");
     connection.write_all(text.as_bytes()).expect("it is sent");
     connection.shutdown(std::net::Shutdown::Write).expect("the sending side closes");
-    let mut answer = String::new();
-    let _ = connection.read_to_string(&mut answer);
-    answer
+    let mut response = String::new();
+    let _ = connection.read_to_string(&mut response);
+    response
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn operators() {
+async fn reports_operator_mistakes() {
     let mut cluster = Cluster::start(1, 1).await;
     let config = fs::read_to_string(&cluster.nodes[0].config).expect("the configuration");
 
     // An unknown configuration key.
-    let (code, said) = run_directory(&cluster, &config.replace("peer_listen", "peer_lisen"), "misspelt");
+    let (code, output) = run_directory(&cluster, &config.replace("peer_listen", "peer_lisen"), "misspelt");
     assert_ne!(code, 0);
-    assert!(said.contains("peer_lisen"), "{said}");
+    assert!(output.contains("peer_lisen"), "{output}");
 
     // A port in use.
     let busy = TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken = busy.local_addr().expect("its address").to_string();
     let listen = config.lines().find(|line| line.starts_with("listen = ")).expect("it listens").to_owned();
     let text = config.replace(&listen, &format!("listen = \"{taken}\"")).replace("directory-1", "elsewhere");
-    let (code, said) = run_directory(&cluster, &text, "busy");
+    let (code, output) = run_directory(&cluster, &text, "busy");
     assert_ne!(code, 0);
-    assert!(said.contains(&taken) && said.contains("in use"), "{said}");
+    assert!(output.contains(&taken) && output.contains("in use"), "{output}");
 
     // A data directory that is in use, belongs to another node, or belongs to another role.
     let other_ports = [(); 3].map(|()| Port::take());
-    let text = moved(&cluster.nodes[0].ports, &config, &other_ports);
-    let (code, said) = run_directory(&cluster, &text, "shared");
+    let text = replace_ports(&cluster.nodes[0].ports, &config, &other_ports);
+    let (code, output) = run_directory(&cluster, &text, "shared");
     assert_ne!(code, 0);
-    assert!(said.to_lowercase().contains("another process") || said.contains("in use"), "{said}");
+    assert!(output.to_lowercase().contains("another process") || output.contains("in use"), "{output}");
     cluster.nodes[0].kill();
     cluster.servers[0].kill();
-    let (code, said) = run_directory(&cluster, &text.replace("id = 1", "id = 7"), "other-node");
+    let (code, output) = run_directory(&cluster, &text.replace("id = 1", "id = 7"), "other-node");
     assert_ne!(code, 0);
-    assert!(said.contains("node 1") || said.contains("id 1"), "{said}");
-    let (code, said) = run_directory(&cluster, &text.replace("directory-1", "fileserver-1"), "other-role");
+    assert!(output.contains("node 1") || output.contains("id 1"), "{output}");
+    let (code, output) = run_directory(&cluster, &text.replace("directory-1", "fileserver-1"), "other-role");
     assert_ne!(code, 0);
-    assert!(said.contains("file server"), "{said}");
+    assert!(output.contains("file server"), "{output}");
 
     // A corrupt log: the node reports it, exits and deletes nothing.
     let raft = cluster.nodes[0].data.join("raft");
@@ -181,9 +181,9 @@ async fn operators() {
     fs::write(&log, &broken).expect("the log is damaged");
     cluster.nodes[0].start();
     let code = cluster.nodes[0].wait_exit().await;
-    let said = cluster.nodes[0].log_tail();
-    assert!(code.is_some_and(|code| code != 0), "{said}");
-    assert!(said.contains("raft") && (said.contains("orrupt") || said.contains("damaged")), "{said}");
+    let output = cluster.nodes[0].log_tail();
+    assert!(code.is_some_and(|code| code != 0), "{output}");
+    assert!(output.contains("raft") && (output.contains("orrupt") || output.contains("damaged")), "{output}");
     fs::write(&log, &sound).expect("the log is mended");
     cluster.nodes[0].start();
     cluster.servers[0].start();
@@ -207,7 +207,7 @@ async fn operators() {
 }
 
 /// Rewrites a configuration to use other ports.
-fn moved(from: &[Port], config: &str, to: &[Port]) -> String {
+fn replace_ports(from: &[Port], config: &str, to: &[Port]) -> String {
     from.iter().zip(to).fold(config.to_owned(), |config, (old, new)| config.replace(&old.address(), &new.address()))
 }
 

@@ -196,8 +196,8 @@ async fn the_command_line_shows_and_changes_settings() {
 
 /// Writes `photos/open` through S3.
 async fn put_public_object(cluster: &Cluster) {
-    let asked = json!({"name": "a", "permission": "write", "manage": true});
-    let key = cluster.post(&cluster.admin, 0, "/keys", &asked).await.1;
+    let key_request = json!({"name": "a", "permission": "write", "manage": true});
+    let key = cluster.post(&cluster.admin, 0, "/keys", &key_request).await.1;
     let credentials =
         Credentials::new(key["access_key"].as_str().expect("text"), key["secret_key"].as_str().expect("text"));
     let endpoint = cluster.s3_url(0).parse().expect("a URL");

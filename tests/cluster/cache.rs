@@ -7,19 +7,19 @@ use futures_util::future::join_all;
 use ringmaster_harness::{Cluster, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_read_often_needs_no_file_server_and_is_what_it_is_now() {
+async fn cached_files_need_no_file_server_and_stay_current() {
     let mut cluster = Cluster::start(3, 2).await;
     let (first, second) = (noise(1, 5_000), noise(2, 6_000));
     for path in ["/read", "/unread"] {
-        let (status, said) = cluster.insist_put(&cluster.admin, 0, &format!("/write?path={path}"), &first).await;
-        assert_eq!(status, 201, "{said}");
+        let (status, reply) = cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path={path}"), &first).await;
+        assert_eq!(status, 201, "{reply}");
     }
     for node in 0..3 {
         assert_eq!(cluster.read(&cluster.admin, node, "/read").await.as_ref(), Ok(&first));
     }
     // Every read still checks the current version and the permissions.
-    let (status, said) = cluster.insist_put(&cluster.admin, 0, "/update?path=/read", &second).await;
-    assert_eq!(status, 200, "{said}");
+    let (status, reply) = cluster.put_with_retry(&cluster.admin, 0, "/update?path=/read", &second).await;
+    assert_eq!(status, 200, "{reply}");
     for node in 0..3 {
         assert_eq!(cluster.read(&cluster.admin, node, "/read").await.as_ref(), Ok(&second));
     }
@@ -42,7 +42,7 @@ async fn concurrent_reads_from_the_cache_are_never_stale_and_match_their_etag() 
     const READERS: usize = 6;
     let content = |version: u64| noise(version, 5_000);
     let cluster = Cluster::start(3, 2).await;
-    let (status, stat) = cluster.insist_put(&cluster.admin, 0, "/write?path=/file", &content(1)).await;
+    let (status, stat) = cluster.put_with_retry(&cluster.admin, 0, "/write?path=/file", &content(1)).await;
     assert_eq!(status, 201, "{stat}");
     let (acknowledged, done) = (AtomicU64::new(1), AtomicBool::new(false));
     let reads: [AtomicU64; READERS] = Default::default();
@@ -72,7 +72,7 @@ async fn concurrent_reads_from_the_cache_are_never_stale_and_match_their_etag() 
         for version in 2..=VERSIONS {
             let node = version as usize % 3;
             let (status, stat) =
-                cluster.insist_put(&cluster.admin, node, "/update?path=/file", &content(version)).await;
+                cluster.put_with_retry(&cluster.admin, node, "/update?path=/file", &content(version)).await;
             assert_eq!((status, stat["version"].as_u64()), (200, Some(version)), "{stat}");
             acknowledged.store(version, Ordering::SeqCst);
             // One read may have begun before the update, the second fills the cache, and the third hits it.

@@ -6,10 +6,10 @@ use reqwest::RequestBuilder;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::backup::{back_up, login, restore, unused};
+use crate::backup::{back_up, empty_cluster, login, restore};
 use ringmaster::client::{Directory, Limits};
 use ringmaster::protocol::api::FileName;
-use ringmaster_harness::dice::Dice;
+use ringmaster_harness::rng::TestRng;
 use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, Setup, User, until};
 
 fn text(value: &Value) -> String {
@@ -18,7 +18,7 @@ fn text(value: &Value) -> String {
 
 /// Posts as the admin until a node accepts it.
 async fn change(cluster: &Cluster, call: &str, body: Value) -> Value {
-    let (status, response) = cluster.insist(&cluster.admin, 0, call, &body).await;
+    let (status, response) = cluster.post_with_retry(&cluster.admin, 0, call, &body).await;
     assert!(status < 300, "{call} {body}: {response}");
     response
 }
@@ -40,7 +40,7 @@ async fn send(request: RequestBuilder) -> (u16, Value) {
     exchange.await.unwrap_or_default()
 }
 
-async fn ask(cluster: &Cluster, user: &User, query: &str) -> (u16, Value) {
+async fn get_changes(cluster: &Cluster, user: &User, query: &str) -> (u16, Value) {
     send(request(cluster, query).bearer_auth(&user.token)).await
 }
 
@@ -74,7 +74,7 @@ async fn wait_for_polls(cluster: &Cluster, count: u64) {
 async fn write_round(cluster: &Cluster, round: usize) -> Vec<String> {
     let (a, b, hidden) = (format!("/shared/a{round}"), format!("/shared/b{round}"), format!("/secret/{round}"));
     for call in [format!("/write?path={hidden}x"), format!("/write?path={a}"), format!("/update?path={a}")] {
-        assert!(cluster.insist_put(&cluster.admin, round % 3, &call, call.as_bytes()).await.0 < 300);
+        assert!(cluster.put_with_retry(&cluster.admin, round % 3, &call, call.as_bytes()).await.0 < 300);
     }
     change(cluster, "/properties", json!({"path": a, "set": [{"name": "n", "value": "v"}]})).await;
     for (from, to) in [(&a, &b), (&b, &hidden), (&hidden, &a)] {
@@ -90,12 +90,12 @@ async fn consumers_see_each_visible_change_once_through_leader_kills() {
     const END: &str = "created /shared/end";
     let mut cluster = Cluster::start(3, 2).await;
     let bob = shared_with_bob(&cluster).await;
-    let first = cursor_of(ask(&cluster, &bob, "owner=admin&path=/shared").await);
+    let first = cursor_of(get_changes(&cluster, &bob, "owner=admin&path=/shared").await);
     let urls: Vec<String> = cluster.nodes.iter().map(|node| node.url.clone()).collect();
     let (http, token) = (cluster.http.clone(), bob.token);
 
     let at_random_nodes = async {
-        let (mut dice, mut cursor, mut seen) = (Dice::of_this_run("consumer"), first.clone(), Vec::<String>::new());
+        let (mut dice, mut cursor, mut seen) = (TestRng::for_this_run("consumer"), first.clone(), Vec::<String>::new());
         while seen.last().is_none_or(|line| line != END) {
             let (node, limit) = (&urls[dice.pick(3)], 1 + dice.pick(5));
             let url = format!("{node}/changes?owner=admin&path=/shared&wait=2s&limit={limit}&cursor={cursor}");
@@ -146,49 +146,49 @@ async fn rejects_malformed_forged_and_foreign_cursors() {
     let expired = |(status, problem): (u16, Value)| {
         assert_eq!((status, &problem["code"]), (410, &json!("cursor_expired")), "{problem}");
     };
-    let cursor = cursor_of(ask(&cluster, admin, "path=/shared").await);
+    let cursor = cursor_of(get_changes(&cluster, admin, "path=/shared").await);
     let long = format!("cursor={cursor}AAAA");
     for bad in
         ["cursor=", "cursor=7", "cursor=c%00", &long, "wait=61s", "wait=soon", "limit=0", "limit=1001", "since=1"]
     {
-        assert_eq!(ask(&cluster, admin, &format!("path=/shared&{bad}")).await.0, 400, "{bad}");
+        assert_eq!(get_changes(&cluster, admin, &format!("path=/shared&{bad}")).await.0, 400, "{bad}");
     }
     for at in 1..cursor.len() {
         let mut forged = cursor.clone();
         forged.replace_range(at..=at, if &cursor[at..=at] == "A" { "Q" } else { "A" });
-        expired(ask(&cluster, admin, &format!("path=/shared&cursor={forged}")).await);
+        expired(get_changes(&cluster, admin, &format!("path=/shared&cursor={forged}")).await);
     }
     let query = format!("owner=admin&path=/shared&cursor={cursor}");
     let key = change(&cluster, "/keys", json!({"name": "k", "permission": "read", "path": "/shared"})).await;
     let link = json!({"name": "l", "permission": "read", "path": "/shared", "password": PASSWORD});
     let link = change(&cluster, "/keys", link).await;
-    assert_eq!(ask(&cluster, &cluster.log_in("admin").await, &query).await.0, 200, "it outlives a session");
-    expired(ask(&cluster, &bob, &query).await);
+    assert_eq!(get_changes(&cluster, &cluster.log_in("admin").await, &query).await.0, 200, "it outlives a session");
+    expired(get_changes(&cluster, &bob, &query).await);
     expired(send(by_key(&cluster, &key, &query)).await);
     let root = FileName { file_id: None, path: Some("/".to_owned()), owner: None };
     assert_eq!(cluster.client().changes(&root, Some(&cursor), DEADLINE).await.expect("a response"), None);
     assert_eq!(send(request(&cluster, &query)).await.0, 401);
     assert_eq!(send(by_key(&cluster, &link, "path=/shared")).await.0, 401);
     for hidden in ["owner=admin&path=/", "owner=admin&path=/secret"] {
-        assert_eq!(ask(&cluster, &bob, hidden).await.0, 404, "{hidden}");
+        assert_eq!(get_changes(&cluster, &bob, hidden).await.0, 404, "{hidden}");
         assert_eq!(send(by_key(&cluster, &key, hidden)).await.0, 404, "{hidden}");
     }
 
     // A cursor is invalid after a period without access.
-    let of_bob = cursor_of(ask(&cluster, &bob, "owner=admin&path=/shared").await);
+    let of_bob = cursor_of(get_changes(&cluster, &bob, "owner=admin&path=/shared").await);
     let of_bob = format!("owner=admin&path=/shared&cursor={of_bob}");
     change(&cluster, "/unshare", json!({"path": "/shared", "username": "bob"})).await;
     change(&cluster, "/mkdir", json!({"path": "/shared/meanwhile"})).await;
-    assert_eq!(ask(&cluster, &bob, &of_bob).await.0, 404);
+    assert_eq!(get_changes(&cluster, &bob, &of_bob).await.0, 404);
     change(&cluster, "/share", json!({"path": "/shared", "username": "bob", "permission": "read"})).await;
-    expired(ask(&cluster, &bob, &of_bob).await);
+    expired(get_changes(&cluster, &bob, &of_bob).await);
 
-    let (backup, restored) = (cluster.dir.path().join("backup"), unused(1, 2).await);
+    let (backup, restored) = (cluster.dir.path().join("backup"), empty_cluster(1, 2).await);
     back_up(&cluster, &backup).await;
     assert_eq!(restore(&backup, &restored).await.code, Some(0));
     let admin = login(&restored, "admin").await;
-    cursor_of(ask(&restored, &admin, "path=/shared").await);
-    expired(ask(&restored, &admin, &query).await);
+    cursor_of(get_changes(&restored, &admin, "path=/shared").await);
+    expired(get_changes(&restored, &admin, &query).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -201,7 +201,7 @@ async fn long_polls_are_bounded_and_end_with_a_change_a_revocation_or_the_node()
     }
     let key = change(&cluster, "/keys", json!({"name": "k", "permission": "read", "path": "/busy"})).await;
     let query = format!("path=/busy&wait=60s&cursor={}", cursor_of(send(by_key(&cluster, &key, "path=/busy")).await));
-    let cursor = cursor_of(ask(&cluster, &cluster.admin, "path=/quiet").await);
+    let cursor = cursor_of(get_changes(&cluster, &cluster.admin, "path=/quiet").await);
     let quiet = request(&cluster, &format!("path=/quiet&wait=60s&cursor={cursor}")).bearer_auth(&cluster.admin.token);
 
     let mut polls = Vec::new();

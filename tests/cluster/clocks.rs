@@ -10,37 +10,37 @@ use ringmaster_harness::{Cluster, Setup, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forty_five_seconds_ahead() {
-    off_by(45).await;
+    check_clock_skew(45).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forty_five_seconds_behind() {
-    off_by(-45).await;
+    check_clock_skew(-45).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn four_minutes_ahead() {
-    off_by(240).await;
+    check_clock_skew(240).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn four_minutes_behind() {
-    off_by(-240).await;
+    check_clock_skew(-240).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_hour_ahead() {
-    off_by(3600).await;
+    check_clock_skew(3600).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_hour_behind() {
-    off_by(-3600).await;
+    check_clock_skew(-3600).await;
 }
 
 /// Skews the first node's clock by `seconds`, and a file server's in the opposite direction. Under each leader in turn,
 /// requests and redirects must work through every node.
-async fn off_by(seconds: i64) {
+async fn check_clock_skew(seconds: i64) {
     let mut cluster = Cluster::prepare(&Setup::new(3, 2));
     let library = faketime().display().to_string();
     for (process, seconds) in [(&mut cluster.nodes[0], seconds), (&mut cluster.servers[0], -seconds)] {
@@ -63,10 +63,10 @@ async fn off_by(seconds: i64) {
         })
         .await;
     }
-    let way = if seconds > 0 { ["ahead of", "behind"] } else { ["behind", "ahead of"] };
-    for (process, way) in [&cluster.nodes[0], &cluster.servers[0]].into_iter().zip(way) {
+    let direction = if seconds > 0 { ["ahead of", "behind"] } else { ["behind", "ahead of"] };
+    for (process, direction) in [&cluster.nodes[0], &cluster.servers[0]].into_iter().zip(direction) {
         until("the log names the clock", async || {
-            process.log_text().lines().any(|line| line.contains("this machine's clock is") && line.contains(way))
+            process.log_text().lines().any(|line| line.contains("this machine's clock is") && line.contains(direction))
         })
         .await;
     }
@@ -77,7 +77,7 @@ async fn off_by(seconds: i64) {
     for leader in 0..3 {
         until("the node leads", async || {
             if cluster.leader().await != leader {
-                cluster.insist(&cluster.admin, 0, "/admin/transfer", &json!({"node_id": leader + 1})).await;
+                cluster.post_with_retry(&cluster.admin, 0, "/admin/transfer", &json!({"node_id": leader + 1})).await;
             }
             cluster.leader().await == leader
         })
@@ -88,8 +88,8 @@ async fn off_by(seconds: i64) {
             for (name, headers) in [("redirected", vec!["Expect: 100-continue"]), ("taken", vec!["Expect:"])] {
                 let path = format!("/{leader}/{at}/{name}");
                 let token = if at == 1 { &cluster.admin.token } else { &user.token };
-                let said = curl(&format!("{}/write?path={path}", cluster.url(at)), token, &file, &headers);
-                assert!(said.ends_with(" 201"), "{seconds} s, {path}: {said}");
+                let output = curl(&format!("{}/write?path={path}", cluster.url(at)), token, &file, &headers);
+                assert!(output.ends_with(" 201"), "{seconds} s, {path}: {output}");
                 for reader in 0..3 {
                     let read = cluster.read(&user, reader, &path).await;
                     assert!(read.as_deref() == Ok(&bytes[..]), "{seconds} s, {path} at node {reader}");

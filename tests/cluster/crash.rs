@@ -9,7 +9,7 @@ use ringmaster_harness::{Cluster, noise, sha256, until};
 
 /// The clients' record of their writes.
 #[derive(Default)]
-struct Journal {
+struct WriteJournal {
     /// Path → digest of each successful write.
     acknowledged: BTreeMap<String, String>,
     /// Path → digest of each write that was sent.
@@ -19,7 +19,7 @@ struct Journal {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_seven_processes_are_killed_under_load_and_nothing_acknowledged_is_lost() {
     let mut cluster = Cluster::start(3, 4).await;
-    let journal = Arc::new(Mutex::new(Journal::default()));
+    let journal = Arc::new(Mutex::new(WriteJournal::default()));
     for round in 0..3 {
         let stop = Arc::new(AtomicBool::new(false));
         let writers: Vec<_> =
@@ -43,7 +43,7 @@ fn write_until(
     writer: usize,
     round: usize,
     stop: &Arc<AtomicBool>,
-    journal: &Arc<Mutex<Journal>>,
+    journal: &Arc<Mutex<WriteJournal>>,
 ) -> impl Future<Output = ()> + Send + 'static {
     let (stop, journal, http, token) =
         (stop.clone(), journal.clone(), cluster.http.clone(), cluster.admin.token.clone());
@@ -58,7 +58,7 @@ fn write_until(
             journal.lock().expect("no panic").sent.insert(path.clone(), digest.clone());
             let url = format!("{}/write?path={path}", urls[(writer + count) % urls.len()]);
             let request = http.put(url).bearer_auth(&token).body(bytes).timeout(Duration::from_secs(20));
-            if request.send().await.is_ok_and(|answer| answer.status() == 201) {
+            if request.send().await.is_ok_and(|response| response.status() == 201) {
                 journal.lock().expect("no panic").acknowledged.insert(path, digest);
             }
         }
@@ -66,7 +66,7 @@ fn write_until(
 }
 
 /// Asserts that every acknowledged file has its content and both copies, and that any other visible file is complete.
-async fn check(cluster: &Cluster, journal: &Arc<Mutex<Journal>>) {
+async fn check(cluster: &Cluster, journal: &Arc<Mutex<WriteJournal>>) {
     let (acknowledged, sent) = {
         let journal = journal.lock().expect("no panic");
         (journal.acknowledged.clone(), journal.sent.clone())

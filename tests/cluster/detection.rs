@@ -13,14 +13,14 @@ use crate::large::from_environment;
 use ringmaster_harness::{Cluster, Process, Setup, User, join_token, noise, until, write_secret};
 
 /// With heartbeats each 200 ms a server is declared down after little more than a second.
-pub(crate) fn quick(nodes: usize, servers: usize) -> Setup {
+pub(crate) fn fast_detection(nodes: usize, servers: usize) -> Setup {
     Setup::new(nodes, servers)
         .with("RINGMASTER__DETECTION__HEARTBEAT", "200ms")
         .with("RINGMASTER__DETECTION__DEAD_AFTER", "1s")
 }
 
 /// How long a server is frozen: by default, 100 heartbeats. Set `RINGMASTER_TEST_FROZEN_SECS=60` for a minute.
-fn frozen() -> Duration {
+fn freeze_duration() -> Duration {
     Duration::from_secs(from_environment("RINGMASTER_TEST_FROZEN_SECS", 20))
 }
 
@@ -44,12 +44,12 @@ async fn wait_state(cluster: &Cluster, server: usize, state: &str) -> Value {
     last
 }
 
-pub(crate) async fn sum(cluster: &Cluster, metric: &str) -> u64 {
-    let mut sum = 0;
+pub(crate) async fn metric_sum(cluster: &Cluster, metric: &str) -> u64 {
+    let mut metric_sum = 0;
     for node in 0..cluster.nodes.len() {
-        sum += cluster.metric(node, metric).await;
+        metric_sum += cluster.metric(node, metric).await;
     }
-    sum
+    metric_sum
 }
 
 pub(crate) fn signal(process: &Process, signal: &str) {
@@ -89,7 +89,7 @@ impl Traffic {
     }
 
     /// Waits until `count` more files have been written and read.
-    pub(crate) async fn goes_on(&self, count: u64) {
+    pub(crate) async fn wait_for_progress(&self, count: u64) {
         let wanted = self.done.load(Ordering::Relaxed) + count;
         until("reads and writes go on", async || self.done.load(Ordering::Relaxed) >= wanted || self.has_failed())
             .await;
@@ -111,19 +111,19 @@ impl Traffic {
 async fn round(http: &reqwest::Client, user: &User, url: &str, path: &str, seed: u64) {
     let bytes = noise(seed, 20_000);
     let put = http.put(format!("{url}/write?path={path}")).bearer_auth(&user.token).body(bytes.clone());
-    let answer = put.send().await.expect("an answer");
-    let status = answer.status().as_u16();
-    assert_eq!(status, 201, "{path}: {}", answer.text().await.unwrap_or_default());
+    let response = put.send().await.expect("an answer");
+    let status = response.status().as_u16();
+    assert_eq!(status, 201, "{path}: {}", response.text().await.unwrap_or_default());
     let get = http.get(format!("{url}/read?path={path}")).bearer_auth(&user.token);
-    let answer = get.send().await.expect("an answer");
-    assert_eq!(answer.status(), 200, "{path}");
-    assert!(answer.bytes().await.expect("the whole body") == bytes, "other bytes in {path}");
+    let response = get.send().await.expect("an answer");
+    assert_eq!(response.status(), 200, "{path}");
+    assert!(response.bytes().await.expect("the whole body") == bytes, "other bytes in {path}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_server_costs_one_entry_and_no_request() {
     // An election or a second death would add log entries, so the timeouts are too long for a stall to cause either.
-    let setup = quick(3, 4).with("RINGMASTER__DETECTION__DEAD_AFTER", "3s").with_long_election_timeout();
+    let setup = fast_detection(3, 4).with("RINGMASTER__DETECTION__DEAD_AFTER", "3s").with_long_election_timeout();
     let mut cluster = Cluster::set_up(setup).await;
     // The leader records its log position up to 2 s after the last change of the setup.
     let mut before = 0;
@@ -134,8 +134,8 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
     })
     .await;
     let term = cluster.metric(0, "ringmaster_raft_term").await;
-    let downs = sum(&cluster, "ringmaster_fileserver_down_total").await;
-    let detections = sum(&cluster, "ringmaster_detection_seconds_count").await;
+    let downs = metric_sum(&cluster, "ringmaster_fileserver_down_total").await;
+    let detections = metric_sum(&cluster, "ringmaster_detection_seconds_count").await;
     let start = Instant::now();
     cluster.servers[1].kill();
     let dead = wait_state(&cluster, 1, "down").await;
@@ -148,10 +148,10 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
     }
     let entries = cluster.metric(0, "ringmaster_raft_applied_index").await - before;
     assert_eq!(cluster.metric(0, "ringmaster_raft_term").await, term, "the death caused an election");
-    assert_eq!(sum(&cluster, "ringmaster_fileserver_down_total").await, downs + 1, "servers declared down");
+    assert_eq!(metric_sum(&cluster, "ringmaster_fileserver_down_total").await, downs + 1, "servers declared down");
     assert_eq!(entries, 1, "entries for one death");
-    assert_eq!(sum(&cluster, "ringmaster_detection_seconds_count").await, detections + 1);
-    until("nobody is suspect", async || sum(&cluster, "ringmaster_fileservers_suspect").await == 0).await;
+    assert_eq!(metric_sum(&cluster, "ringmaster_detection_seconds_count").await, detections + 1);
+    until("nobody is suspect", async || metric_sum(&cluster, "ringmaster_fileservers_suspect").await == 0).await;
 
     cluster.servers[1].start();
     let back = wait_state(&cluster, 1, "up").await;
@@ -159,45 +159,45 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
 
     // Repeat under traffic.
     let traffic = Traffic::start(&cluster, "traffic", Duration::ZERO);
-    traffic.goes_on(20).await;
+    traffic.wait_for_progress(20).await;
     cluster.servers[2].kill();
     wait_state(&cluster, 2, "down").await;
-    traffic.goes_on(20).await;
+    traffic.wait_for_progress(20).await;
     cluster.servers[2].start();
     wait_state(&cluster, 2, "up").await;
-    traffic.goes_on(20).await;
+    traffic.wait_for_progress(20).await;
     println!("{} files were written and read meanwhile", traffic.end().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_hangs_is_declared_down_and_comes_back_without_a_storm() {
-    let cluster = Cluster::set_up(quick(3, 3).with_short_grace_periods()).await;
+async fn hung_server_is_declared_down_and_returns_without_excess_repair() {
+    let cluster = Cluster::set_up(fast_detection(3, 3).with_short_grace_periods()).await;
     let traffic = Traffic::start(&cluster, "hang", Duration::from_millis(250));
-    traffic.goes_on(20).await;
+    traffic.wait_for_progress(20).await;
     let before = row(&cluster, 0, 0).await;
     let stopped = Instant::now();
     signal(&cluster.servers[0], "-STOP");
     wait_state(&cluster, 0, "down").await;
-    traffic.goes_on(20).await;
+    traffic.wait_for_progress(20).await;
     // New files avoid the hung server, so only its earlier copies need repair.
     let held = cluster.total_bytes(&cluster.admin).await;
-    while stopped.elapsed() < frozen() {
-        traffic.goes_on(1).await;
+    while stopped.elapsed() < freeze_duration() {
+        traffic.wait_for_progress(1).await;
         assert_eq!(row(&cluster, 0, 0).await["state"], "down", "nobody takes it back while it hangs");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
-    let replaced = sum(&cluster, "ringmaster_repair_bytes_total").await;
+    let replaced = metric_sum(&cluster, "ringmaster_repair_bytes_total").await;
     signal(&cluster.servers[0], "-CONT");
     let back = wait_state(&cluster, 0, "up").await;
     assert_eq!(back["epoch"], before["epoch"]);
-    traffic.goes_on(20).await;
+    traffic.wait_for_progress(20).await;
     let files = traffic.end().await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     let (copied, total) =
-        (sum(&cluster, "ringmaster_repair_bytes_total").await, cluster.total_bytes(&cluster.admin).await);
+        (metric_sum(&cluster, "ringmaster_repair_bytes_total").await, cluster.total_bytes(&cluster.admin).await);
     println!(
         "stopped for {:?} among {files} files of {total} bytes: {replaced} bytes copied meanwhile, {copied} in all",
-        frozen()
+        freeze_duration()
     );
     assert!(replaced <= held, "{replaced} bytes copied where one copy of everything has {held}");
     // Rebalancing after its return may move each copy once.
@@ -205,8 +205,8 @@ async fn a_server_that_hangs_is_declared_down_and_comes_back_without_a_storm() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stranger_at_a_dead_servers_address_is_not_taken_for_it() {
-    let mut cluster = Cluster::set_up(quick(3, 3)).await;
+async fn new_server_at_a_dead_servers_address_is_not_mistaken_for_it() {
+    let mut cluster = Cluster::set_up(fast_detection(3, 3)).await;
     let dead = row(&cluster, 0, 1).await;
     cluster.servers[1].kill();
     let config = std::fs::read_to_string(&cluster.servers[1].config).expect("its configuration");
@@ -229,8 +229,8 @@ async fn a_stranger_at_a_dead_servers_address_is_not_taken_for_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_a_copied_disk_one_process_is_admitted() {
-    let mut cluster = Cluster::set_up(quick(1, 2)).await;
+async fn only_one_server_of_a_cloned_disk_is_admitted() {
+    let mut cluster = Cluster::set_up(fast_detection(1, 2)).await;
     // The disk is copied while its server is stopped; then both run, the original first.
     cluster.servers[1].kill();
     let copy = cluster.dir.path().join("copy");
@@ -252,8 +252,8 @@ async fn of_a_copied_disk_one_process_is_admitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_servers_one_is_dead_and_a_write_is_accepted_with_one_copy() {
-    let mut cluster = Cluster::set_up(quick(3, 2)).await;
+async fn write_succeeds_with_one_copy_when_one_of_two_servers_is_down() {
+    let mut cluster = Cluster::set_up(fast_detection(3, 2)).await;
     cluster.servers[1].kill();
     let start = Instant::now();
     let follower = cluster.follower().await;
@@ -276,16 +276,16 @@ async fn a_write_waits_for_a_server_that_is_only_restarted() {
     let write = tokio::spawn(put.body("bytes").send());
     until("the write waits", async || cluster.nodes[0].log_text().contains("a write is waiting until")).await;
     cluster.servers[1].start();
-    let answer = write.await.expect("no panic").expect("an answer");
-    assert_eq!(answer.status(), 201);
-    let stat: Value = answer.json().await.expect("JSON");
+    let response = write.await.expect("no panic").expect("an answer");
+    assert_eq!(response.status(), 201);
+    let stat: Value = response.json().await.expect("JSON");
     assert_eq!(stat["replicas"].as_array().map(Vec::len), Some(2), "{stat}");
 }
 
 /// With one copy per file, one failure removes all targets of an upload. A small enough upload restarts on another
 /// server.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_whose_only_server_is_dead_begins_again_on_another() {
+async fn upload_restarts_elsewhere_when_its_only_server_is_dead() {
     let mut cluster = Cluster::set_up(Setup::new(1, 3).with("RINGMASTER__REPLICATION__COPIES", "1")).await;
     cluster.servers[0].kill();
     for file in 0..9 {
@@ -298,10 +298,10 @@ async fn an_upload_whose_only_server_is_dead_begins_again_on_another() {
 /// A read fails at once if all servers of the file are known to be down, even if one merely hangs. A server that has
 /// only lost its heartbeats still serves as a last resort.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_known_to_be_gone_is_told_at_once() {
-    let mut cluster = Cluster::set_up(quick(3, 2)).await;
+async fn read_fails_fast_when_all_its_servers_are_down() {
+    let mut cluster = Cluster::set_up(fast_detection(3, 2)).await;
     let bytes = noise(16, 50_000);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/lost", &bytes).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/lost", &bytes).await.0, 201);
     cluster.servers[0].kill();
     signal(&cluster.servers[1], "-STOP");
     for server in 0..2 {

@@ -13,7 +13,7 @@ use ringmaster::protocol::signature::SigningKey;
 use ringmaster::trust::{Credentials, Expected, Identity};
 use serde_json::{Value, json};
 
-use crate::joining::newcomer;
+use crate::joining::new_server;
 use ringmaster_harness::{Cluster, Setup, noise, until};
 
 /// Packed copies, and copies in files of their own.
@@ -36,13 +36,13 @@ async fn open(cluster: &mut Cluster, disks: usize) {
 /// A cluster whose file server has these disks, with files on each.
 async fn with_disks(names: &[&str]) -> Cluster {
     let mut cluster = prepare();
-    list(&cluster, names);
+    set_disks(&cluster, names);
     open(&mut cluster, names.len()).await;
     write_files(&cluster, 0).await;
     cluster
 }
 
-fn list(cluster: &Cluster, names: &[&str]) {
+fn set_disks(cluster: &Cluster, names: &[&str]) {
     configure(cluster, &format!("data_dirs = {names:?}\nallow_shared_file_system = true"));
 }
 
@@ -50,8 +50,8 @@ fn list(cluster: &Cluster, names: &[&str]) {
 fn configure(cluster: &Cluster, keys: &str) {
     let file = &cluster.servers[0].config;
     let text = fs::read_to_string(file).unwrap();
-    let kept = text.lines().filter(|line| !line.starts_with("data_dir") && !line.starts_with("allow_shared"));
-    let text = kept.collect::<Vec<_>>().join("\n").replace("[server]", &format!("[server]\n{keys}"));
+    let other_lines = text.lines().filter(|line| !line.starts_with("data_dir") && !line.starts_with("allow_shared"));
+    let text = other_lines.collect::<Vec<_>>().join("\n").replace("[server]", &format!("[server]\n{keys}"));
     fs::write(file, text).unwrap();
 }
 
@@ -79,7 +79,7 @@ fn is_empty(folder: &Path) -> bool {
     fs::read_dir(folder).unwrap().next().is_none()
 }
 
-async fn logged(cluster: &Cluster, text: &str) {
+async fn wait_for_log(cluster: &Cluster, text: &str) {
     until(&format!("the log says {text:?}"), async || cluster.servers[0].log_text().contains(text)).await;
 }
 
@@ -98,7 +98,7 @@ fn content(number: u64) -> Vec<u8> {
 async fn write_files(cluster: &Cluster, first: u64) {
     for number in first..first + FILES {
         let call = format!("/write?path=/{number}");
-        let (status, stat) = cluster.insist_put(&cluster.admin, 0, &call, &content(number)).await;
+        let (status, stat) = cluster.put_with_retry(&cluster.admin, 0, &call, &content(number)).await;
         assert_eq!(status, 201, "{stat}");
     }
 }
@@ -138,7 +138,7 @@ async fn one_token_admits_all_disks_and_they_survive_kill_9() {
     assert_eq!(metrics.matches("# TYPE ringmaster_fileserver_blobs ").count(), 1, "{metrics}");
     assert_eq!(metrics.matches("\nringmaster_fileserver_blobs{disk=").count(), 3, "{metrics}");
 
-    let mut other = newcomer(&cluster, "other", &fs::read_to_string(path(&cluster, "fileserver-1.token")).unwrap());
+    let mut other = new_server(&cluster, "other", &fs::read_to_string(path(&cluster, "fileserver-1.token")).unwrap());
     other.start();
     assert_eq!(other.wait_exit().await, Some(1));
     assert!(other.log_text().contains("already used"), "another process cannot use the token: {}", other.log_text());
@@ -177,28 +177,28 @@ async fn one_token_admits_at_most_64_disks() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_is_added_drained_and_replaced_without_a_restart() {
     let cluster = with_disks(&["a", "b"]).await;
-    list(&cluster, &["a", "b", "c"]);
+    set_disks(&cluster, &["a", "b", "c"]);
     reload(&cluster);
     cluster.wait_for_servers(3).await;
     write_files(&cluster, FILES).await;
 
     let old = identity(&path(&cluster, "a"))["server_id"].clone();
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/drain", &json!({"server_id": old})).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/drain", &json!({"server_id": old})).await.0, 200);
     until("the disk is drained", async || in_ring(&cluster, &old).await["drained"] == true).await;
     cluster.client().remove_server(old.as_u64().unwrap()).await.unwrap();
-    list(&cluster, &["b", "c"]);
+    set_disks(&cluster, &["b", "c"]);
     reload(&cluster);
-    logged(&cluster, "a disk is closed").await;
+    wait_for_log(&cluster, "a disk is closed").await;
     read_files(&cluster, 2 * FILES).await;
 
     rename(&cluster, "a", "old");
     fs::create_dir(path(&cluster, "a")).unwrap();
-    list(&cluster, &["a", "b", "c"]);
+    set_disks(&cluster, &["a", "b", "c"]);
     reload(&cluster);
-    logged(&cluster, "has been used before").await;
+    wait_for_log(&cluster, "has been used before").await;
     fs::remove_file(path(&cluster, "fileserver-1.token")).unwrap();
     fs::remove_file(marker(&cluster, "a")).unwrap();
-    logged(&cluster, "create a join token").await;
+    wait_for_log(&cluster, "create a join token").await;
     cluster.renew_token(0);
     reload(&cluster);
     cluster.wait_for_servers(3).await;
@@ -213,7 +213,7 @@ async fn a_data_dir_becomes_one_of_several_disks_and_serves_callers_that_name_no
     open(&mut cluster, 1).await;
     write_files(&cluster, 0).await;
     cluster.servers[0].kill();
-    list(&cluster, &["new", "fileserver-1"]);
+    set_disks(&cluster, &["new", "fileserver-1"]);
     cluster.servers[0].start();
     cluster.wait_for_servers(2).await;
     read_files(&cluster, FILES).await;
@@ -235,7 +235,7 @@ async fn a_disk_that_hangs_at_the_start_delays_no_other() {
     // Opening a pipe that has no writer blocks.
     fs::create_dir(path(&cluster, "hung")).unwrap();
     assert!(Command::new("mkfifo").arg(path(&cluster, "hung/server.json")).status().unwrap().success());
-    list(&cluster, &["hung", "a", "b"]);
+    set_disks(&cluster, &["hung", "a", "b"]);
     cluster.servers[0].start();
     read_files(&cluster, FILES).await;
     let metrics = cluster.metrics(&cluster.servers[0]).await;

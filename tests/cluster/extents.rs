@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
-use crate::backup::quick;
+use crate::backup::fast_setup;
 use ringmaster_harness::{Cluster, noise, sha256, until, within};
 
 pub(crate) const EXTENT: usize = 4 << 20;
@@ -15,11 +15,11 @@ pub(crate) const EXTENT: usize = 4 << 20;
 /// Sets a small extent size, so that a few megabytes span several extents.
 pub(crate) async fn small_extents(cluster: &Cluster) {
     let policy = json!({"extent_bytes": EXTENT});
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
 }
 
 async fn set_up(nodes: usize, servers: usize) -> Cluster {
-    let cluster = Cluster::set_up(quick(nodes, servers)).await;
+    let cluster = Cluster::set_up(fast_setup(nodes, servers)).await;
     small_extents(&cluster).await;
     cluster
 }
@@ -33,7 +33,7 @@ fn streamed(bytes: &[u8]) -> reqwest::Body {
 }
 
 /// A body that fails after sending `bytes`.
-fn broken(bytes: &[u8]) -> reqwest::Body {
+fn interrupted_body(bytes: &[u8]) -> reqwest::Body {
     let mut frames = frames(bytes, 100_000);
     frames.push(Err(std::io::Error::other("the client goes away")));
     // Delays the error so that the earlier frames arrive.
@@ -46,13 +46,13 @@ fn broken(bytes: &[u8]) -> reqwest::Body {
     reqwest::Body::wrap_stream(slow)
 }
 
-async fn part(cluster: &Cluster, node: usize, path: &str, range: (usize, usize)) -> Vec<u8> {
+async fn read_range(cluster: &Cluster, node: usize, path: &str, range: (usize, usize)) -> Vec<u8> {
     let call = format!("{}/read?path={path}", cluster.url(node));
     let range = format!("bytes={}-{}", range.0, range.1 - 1);
-    let answer = cluster.http.get(call).bearer_auth(&cluster.admin.token).header("Range", range).send().await;
-    let answer = answer.expect("an answer");
-    assert_eq!(answer.status(), 206);
-    answer.bytes().await.expect("bytes").to_vec()
+    let response = cluster.http.get(call).bearer_auth(&cluster.admin.token).header("Range", range).send().await;
+    let response = response.expect("an answer");
+    assert_eq!(response.status(), 206);
+    response.bytes().await.expect("bytes").to_vec()
 }
 
 /// All extents of a file, page by page.
@@ -72,7 +72,7 @@ async fn extents(cluster: &Cluster, node: usize, path: &str) -> Vec<(u64, u64)> 
 }
 
 /// Waits until the disks hold no blobs, and asserts that the usage is zero.
-async fn nothing_is_left(cluster: &Cluster) {
+async fn assert_storage_empty(cluster: &Cluster) {
     until("no byte is left on any disk", async || cluster.blobs_on_disks().is_empty()).await;
     let usage = cluster.get(0, "/usage").await.1;
     assert_eq!((&usage["bytes"], &usage["files"]), (&json!(0), &json!(0)), "{usage}");
@@ -80,12 +80,12 @@ async fn nothing_is_left(cluster: &Cluster) {
 
 async fn delete(cluster: &Cluster, path: &str) {
     let body = json!({"path": path, "permanently": true, "recursive": true});
-    let (status, answer) = cluster.insist(&cluster.admin, 0, "/delete", &body).await;
-    assert_eq!(status, 204, "{answer}");
+    let (status, response) = cluster.post_with_retry(&cluster.admin, 0, "/delete", &body).await;
+    assert_eq!(status, 204, "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_file_goes_and_comes_in_extents() {
+async fn large_file_round_trips_in_extents() {
     let cluster = set_up(3, 3).await;
     let admin = &cluster.admin;
     for (node, size) in [(0, 5 * EXTENT + 13), (1, 2 * EXTENT), (2, EXTENT), (0, EXTENT + 1), (1, 0)] {
@@ -101,12 +101,12 @@ async fn a_large_file_goes_and_comes_in_extents() {
             assert_eq!(cluster.read(admin, other, &path).await.expect("it is there"), bytes);
             for border in (EXTENT..size).step_by(EXTENT) {
                 for range in [(border - 1, border), (border, border + 1), (border - 1, border + 1)] {
-                    assert_eq!(part(&cluster, node, &path, range).await, bytes[range.0..range.1], "{range:?}");
+                    assert_eq!(read_range(&cluster, node, &path, range).await, bytes[range.0..range.1], "{range:?}");
                 }
             }
             if size > EXTENT {
                 let range = (1, size - 1);
-                assert_eq!(part(&cluster, other, &path, range).await, bytes[range.0..range.1]);
+                assert_eq!(read_range(&cluster, other, &path, range).await, bytes[range.0..range.1]);
             }
         }
     }
@@ -125,7 +125,7 @@ async fn a_large_file_goes_and_comes_in_extents() {
     for file in cluster.get(0, "/list").await.1["files"].as_array().expect("files") {
         delete(&cluster, file["path"].as_str().expect("a path")).await;
     }
-    nothing_is_left(&cluster).await;
+    assert_storage_empty(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -152,51 +152,52 @@ async fn a_large_change_takes_effect_once() {
     assert_eq!(cluster.put(admin, 1, "/write?path=/taken", bytes.clone(), &key).await.0, 409);
     delete(&cluster, "/taken").await;
     assert_eq!(cluster.put(admin, 2, "/write?path=/taken", bytes, &key).await.0, 409);
-    nothing_is_left(&cluster).await;
+    assert_storage_empty(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_that_breaks_off_leaves_nothing() {
+async fn interrupted_upload_leaves_nothing() {
     let cluster = set_up(3, 2).await;
     let bytes = noise(1, 3 * EXTENT);
     let call = format!("{}/write?path=/gone", cluster.url(1));
-    let sent = cluster.http.put(call).bearer_auth(&cluster.admin.token).body(broken(&bytes)).send().await;
-    assert!(sent.is_err() || sent.is_ok_and(|answer| !answer.status().is_success()));
-    nothing_is_left(&cluster).await;
+    let sent = cluster.http.put(call).bearer_auth(&cluster.admin.token).body(interrupted_body(&bytes)).send().await;
+    assert!(sent.is_err() || sent.is_ok_and(|response| !response.status().is_success()));
+    assert_storage_empty(&cluster).await;
     assert_eq!(cluster.get(0, "/uploads").await.1["uploads"], json!([]));
     // A body with a wrong digest also leaves nothing.
     let wrong = format!("sha-256=:{}:", "A".repeat(43) + "=");
-    let (status, answer) = cluster.put(&cluster.admin, 0, "/write?path=/gone", bytes, &[("Repr-Digest", &wrong)]).await;
-    assert_eq!((status, &answer["code"]), (422, &json!("checksum_mismatch")), "{answer}");
-    nothing_is_left(&cluster).await;
+    let (status, response) =
+        cluster.put(&cluster.admin, 0, "/write?path=/gone", bytes, &[("Repr-Digest", &wrong)]).await;
+    assert_eq!((status, &response["code"]), (422, &json!("checksum_mismatch")), "{response}");
+    assert_storage_empty(&cluster).await;
 }
 
-struct Tus<'a> {
+struct TusUpload<'a> {
     cluster: &'a Cluster,
     location: String,
 }
 
-fn header(answer: &Response, name: &str) -> Option<String> {
-    Some(answer.headers().get(name)?.to_str().ok()?.to_owned())
+fn header(response: &Response, name: &str) -> Option<String> {
+    Some(response.headers().get(name)?.to_str().ok()?.to_owned())
 }
 
-fn offset(answer: &Response) -> usize {
-    let offset = header(answer, "upload-offset").and_then(|text| text.parse().ok());
-    offset.unwrap_or_else(|| panic!("no offset: {answer:?}"))
+fn offset(response: &Response) -> usize {
+    let offset = header(response, "upload-offset").and_then(|text| text.parse().ok());
+    offset.unwrap_or_else(|| panic!("no offset: {response:?}"))
 }
 
-impl<'a> Tus<'a> {
+impl<'a> TusUpload<'a> {
     async fn create(cluster: &'a Cluster, node: usize, query: &str, headers: &[(&str, &str)]) -> Result<Self, Value> {
         let request = cluster.http.post(format!("{}/uploads{query}", cluster.url(node)));
         let request = request.bearer_auth(&cluster.admin.token).header("Tus-Resumable", "1.0.0");
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-        let answer = request.send().await.expect("an answer");
-        match header(&answer, "location") {
+        let response = request.send().await.expect("an answer");
+        match header(&response, "location") {
             Some(location) => {
-                assert_eq!(answer.status(), 201);
+                assert_eq!(response.status(), 201);
                 Ok(Self { cluster, location })
             }
-            None => Err(answer.json().await.expect("a problem")),
+            None => Err(response.json().await.expect("a problem")),
         }
     }
 
@@ -217,7 +218,7 @@ impl<'a> Tus<'a> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_goes_on_at_another_node() {
+async fn upload_resumes_at_another_node() {
     let mut cluster = set_up(3, 3).await;
     let size = 4 * EXTENT + 1001;
     let bytes = noise(3, size);
@@ -225,11 +226,11 @@ async fn an_upload_goes_on_at_another_node() {
     assert_eq!(header(&options.expect("an answer"), "tus-version").as_deref(), Some("1.0.0"));
 
     let length = size.to_string();
-    let tus = Tus::create(&cluster, 0, "?path=/a/large", &[("Upload-Length", &length)]).await.expect("it begins");
+    let tus = TusUpload::create(&cluster, 0, "?path=/a/large", &[("Upload-Length", &length)]).await.expect("it begins");
     let location = tus.location.clone();
     // The upload is interrupted in the second extent, and the received bytes are kept.
-    let sent = tus.patch(0, 0, broken(&bytes[..EXTENT + EXTENT / 2 + 7])).send().await;
-    assert!(sent.is_err() || sent.is_ok_and(|answer| !answer.status().is_success()));
+    let sent = tus.patch(0, 0, interrupted_body(&bytes[..EXTENT + EXTENT / 2 + 7])).send().await;
+    assert!(sent.is_err() || sent.is_ok_and(|response| !response.status().is_success()));
     let mut at = 0;
     within(Duration::from_secs(60), "what came is kept", async || {
         at = offset(&tus.head(1).await);
@@ -247,9 +248,9 @@ async fn an_upload_goes_on_at_another_node() {
     let mut node = 1;
     let leader = cluster.leader().await;
     for (step, piece) in [1, 62, 70, 3, 1000, EXTENT + 5, 63].into_iter().enumerate() {
-        let tus = Tus { cluster: &cluster, location: location.clone() };
-        let answer = tus.patch(node, at, bytes[at..at + piece].to_vec()).send().await.expect("an answer");
-        assert_eq!((answer.status().as_u16(), offset(&answer)), (204, at + piece), "{piece}");
+        let tus = TusUpload { cluster: &cluster, location: location.clone() };
+        let response = tus.patch(node, at, bytes[at..at + piece].to_vec()).send().await.expect("an answer");
+        assert_eq!((response.status().as_u16(), offset(&response)), (204, at + piece), "{piece}");
         let stale = tus.patch(node, at, bytes[at..at + piece].to_vec()).send().await.expect("an answer");
         assert_eq!(stale.status(), 409, "it was sent before");
         at += piece;
@@ -261,13 +262,13 @@ async fn an_upload_goes_on_at_another_node() {
             node = (node + 1) % 3;
         }
         if step == 3 {
-            let tus = Tus { cluster: &cluster, location: location.clone() };
+            let tus = TusUpload { cluster: &cluster, location: location.clone() };
             until("there is another leader", async || tus.head(node).await.status() == 200).await;
         }
     }
     cluster.nodes[leader].start();
     cluster.wait_ready().await;
-    let tus = Tus { cluster: &cluster, location };
+    let tus = TusUpload { cluster: &cluster, location };
     let last = tus.patch(node, at, bytes[at..].to_vec()).send().await.expect("an answer");
     assert_eq!((last.status().as_u16(), offset(&last)), (204, size));
     let id = header(&last, "ringmaster-file-id").expect("a file");
@@ -282,15 +283,15 @@ async fn an_upload_goes_on_at_another_node() {
     assert_eq!(stat["sha256"], json!(sha256(&bytes)));
     assert_eq!(cluster.get(0, "/uploads").await.1["uploads"], json!([]));
     delete(&cluster, "/a").await;
-    nothing_is_left(&cluster).await;
+    assert_storage_empty(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn uploads_of_all_kinds_begin_and_end() {
+async fn tus_upload_variants_complete_or_abort() {
     let cluster = set_up(3, 2).await;
     let admin = &cluster.admin;
     let code = |problem: Value| problem["code"].as_str().unwrap_or_default().to_owned();
-    let create = async |query: &str, headers: &[(&str, &str)]| Tus::create(&cluster, 1, query, headers).await;
+    let create = async |query: &str, headers: &[(&str, &str)]| TusUpload::create(&cluster, 1, query, headers).await;
 
     // Bad input gets a clear error.
     for (query, headers, expected) in [
@@ -357,20 +358,21 @@ async fn uploads_of_all_kinds_begin_and_end() {
     let foreign = cluster.http.head(url).bearer_auth(&bob.token).header("Tus-Resumable", "1.0.0").send().await;
     assert_eq!(foreign.expect("an answer").status(), 404);
     assert_eq!(first.patch(0, 5, "too much").send().await.expect("an answer").status(), 400);
-    let (status, answer) = cluster.post(admin, 0, "/uploads/finish", &json!({"upload_id": first.location[9..]})).await;
-    assert_eq!((status, &answer["code"]), (409, &json!("offset_conflict")), "{answer}");
+    let (status, response) =
+        cluster.post(admin, 0, "/uploads/finish", &json!({"upload_id": first.location[9..]})).await;
+    assert_eq!((status, &response["code"]), (409, &json!("offset_conflict")), "{response}");
     assert_eq!(first.request(Method::DELETE, 1).send().await.expect("an answer").status(), 204);
     assert_eq!(first.head(2).await.status(), 404);
 
     for file in cluster.get(0, "/list").await.1["files"].as_array().expect("files") {
         delete(&cluster, file["path"].as_str().expect("a path")).await;
     }
-    nothing_is_left(&cluster).await;
+    assert_storage_empty(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_server_that_dies_in_the_middle_costs_nothing() {
-    let mut cluster = Cluster::set_up(quick(3, 3).with_short_grace_periods()).await;
+async fn upload_survives_a_file_server_crash() {
+    let mut cluster = Cluster::set_up(fast_setup(3, 3).with_short_grace_periods()).await;
     small_extents(&cluster).await;
     let size = 6 * EXTENT;
     let bytes = noise(9, size);
@@ -390,8 +392,8 @@ async fn a_file_server_that_dies_in_the_middle_costs_nothing() {
         }
     }
     drop(sender);
-    let answer = sending.await.expect("a task").expect("an answer");
-    assert_eq!(answer.status(), 201, "{}", answer.text().await.unwrap_or_default());
+    let response = sending.await.expect("a task").expect("an answer");
+    assert_eq!(response.status(), 201, "{}", response.text().await.unwrap_or_default());
     assert_eq!(cluster.read(&cluster.admin, 2, "/through").await.expect("it is there"), bytes);
     until("each extent has two copies that count", async || {
         let page = cluster.get(0, "/extents?path=/through").await.1;
@@ -412,7 +414,8 @@ async fn an_extent_that_is_lost_is_never_acknowledged() {
     let bytes = noise(11, 2 * EXTENT);
     let length = bytes.len().to_string();
     let location = {
-        let tus = Tus::create(&cluster, 0, "?path=/lost", &[("Upload-Length", &length)]).await.expect("it begins");
+        let tus =
+            TusUpload::create(&cluster, 0, "?path=/lost", &[("Upload-Length", &length)]).await.expect("it begins");
         assert_eq!(tus.patch(0, 0, bytes[..EXTENT].to_vec()).send().await.expect("an answer").status(), 204);
         tus.location
     };
@@ -433,10 +436,10 @@ async fn an_extent_that_is_lost_is_never_acknowledged() {
         ring["servers"].as_array().expect("servers").iter().any(|server| server["state"] == json!("up"))
     })
     .await;
-    let tus = Tus { cluster: &cluster, location: location.clone() };
-    let answer = tus.patch(1, EXTENT, bytes[EXTENT..].to_vec()).send().await.expect("an answer");
-    let status = answer.status();
-    let problem: Value = answer.json().await.expect("a problem");
+    let tus = TusUpload { cluster: &cluster, location: location.clone() };
+    let response = tus.patch(1, EXTENT, bytes[EXTENT..].to_vec()).send().await.expect("an answer");
+    let status = response.status();
+    let problem: Value = response.json().await.expect("a problem");
     assert_eq!((status.as_u16(), &problem["code"]), (503, &json!("no_replica_available")), "{problem}");
     assert_eq!(cluster.get(0, "/stat?path=/lost").await.0, 404);
     assert_eq!(offset(&tus.head(2).await), bytes.len() - 1, "it is kept, and does not look complete");
@@ -459,9 +462,9 @@ async fn a_slow_read_outlives_its_file() {
     let bytes = noise(13, 24 * EXTENT);
     assert_eq!(cluster.put(admin, 0, "/write?path=/read", bytes.clone(), &[]).await.0, 201);
     let call = format!("{}/read?path=/read", cluster.url(1));
-    let answer = cluster.http.get(call).bearer_auth(&admin.token).send().await.expect("an answer");
-    assert_eq!(answer.status(), 200);
-    let (mut stream, mut read) = (answer.bytes_stream(), Vec::new());
+    let response = cluster.http.get(call).bearer_auth(&admin.token).send().await.expect("an answer");
+    assert_eq!(response.status(), 200);
+    let (mut stream, mut read) = (response.bytes_stream(), Vec::new());
     // The read pins the content after half of the one-second linger. The file is deleted after that.
     while read.len() < EXTENT {
         read.extend_from_slice(&stream.next().await.expect("more").expect("no break"));
@@ -477,5 +480,5 @@ async fn a_slow_read_outlives_its_file() {
         read.extend_from_slice(&frame.expect("no break"));
     }
     assert!(read == bytes, "{} of {} bytes, and they are the file's", read.len(), bytes.len());
-    nothing_is_left(&cluster).await;
+    assert_storage_empty(&cluster).await;
 }

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use tokio::io::AsyncReadExt;
 
-use ringmaster_harness::crowd::{Crowd, Manner, addresses, unread_downloads};
+use ringmaster_harness::connection_flood::{ConnectionFlood, StallMode, addresses, unread_downloads};
 use ringmaster_harness::{Cluster, DEADLINE, Setup, noise, until};
 
 /// The descriptor limit of a login shell, which is below the number of flood connections per port.
 const DESCRIPTORS: u32 = 1024;
 /// A request normally takes milliseconds, and must not wait for any resource that a flood can hold.
-const NORMAL: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Waits until no other flood runs, because two at once would saturate the processors. A file lock excludes tests in
 /// other processes as well as those in this one. Dropping the file releases it.
@@ -25,7 +25,7 @@ async fn one_flood_at_a_time() -> File {
     tokio::task::spawn_blocking(lock).await.expect("no panic")
 }
 
-async fn cluster_of_few_descriptors() -> Cluster {
+async fn cluster_with_fd_limit() -> Cluster {
     // The flood competes with the nodes for the CPU, which must not be mistaken for a leader failure.
     let mut cluster = Cluster::prepare(&Setup::new(3, 3).with_long_election_timeout());
     for process in cluster.nodes.iter_mut().chain(&mut cluster.servers) {
@@ -39,15 +39,15 @@ async fn cluster_of_few_descriptors() -> Cluster {
 }
 
 /// Writes and reads files through each node, without retries. The error names the failed request.
-async fn a_user_works(cluster: &Cluster, name: &str) -> Result<(), String> {
+async fn check_user_requests(cluster: &Cluster, name: &str) -> Result<(), String> {
     for at in (0..cluster.nodes.len()).filter(|at| cluster.nodes[*at].is_started()) {
         for file in 0..5 {
             let (path, bytes) = (format!("/{name}-{at}-{file}"), noise(file, 40_000));
             let call = format!("/write?path={path}");
             let work = async {
-                let (status, said) = cluster.put(&cluster.admin, at, &call, bytes.clone(), &[]).await;
+                let (status, reply) = cluster.put(&cluster.admin, at, &call, bytes.clone(), &[]).await;
                 if status != 201 {
-                    return Err(format!("{path}: {status} {said}"));
+                    return Err(format!("{path}: {status} {reply}"));
                 }
                 match cluster.read(&cluster.admin, at, &path).await {
                     Ok(read) if read == bytes => Ok(()),
@@ -55,13 +55,15 @@ async fn a_user_works(cluster: &Cluster, name: &str) -> Result<(), String> {
                     Err(status) => Err(format!("{path}: read as {status}")),
                 }
             };
-            tokio::time::timeout(NORMAL, work).await.unwrap_or_else(|_| Err(format!("{path}: not in {NORMAL:?}")))?;
+            tokio::time::timeout(REQUEST_TIMEOUT, work)
+                .await
+                .unwrap_or_else(|_| Err(format!("{path}: not in {REQUEST_TIMEOUT:?}")))?;
         }
     }
     Ok(())
 }
 
-async fn all_are_up(cluster: &Cluster) -> Result<(), String> {
+async fn check_servers_up(cluster: &Cluster) -> Result<(), String> {
     for at in (0..cluster.nodes.len()).filter(|at| cluster.nodes[*at].is_started()) {
         let (status, ring) = cluster.get(at, "/ring").await;
         let servers = ring["servers"].as_array().cloned().unwrap_or_default();
@@ -79,27 +81,27 @@ async fn leadership(cluster: &Cluster) -> (usize, u64) {
     (leader, cluster.get(leader, "/cluster").await.1["term"].as_u64().unwrap_or_default())
 }
 
-async fn nobody_notices(cluster: &Cluster, name: &str) -> Result<(), String> {
-    let looked = tokio::time::timeout(DEADLINE, look(cluster, name)).await;
-    looked.unwrap_or_else(|_| Err(format!("{name}: not in {DEADLINE:?}")))
+async fn check_unaffected(cluster: &Cluster, name: &str) -> Result<(), String> {
+    let result = tokio::time::timeout(DEADLINE, run_checks(cluster, name)).await;
+    result.unwrap_or_else(|_| Err(format!("{name}: not in {DEADLINE:?}")))
 }
 
-async fn look(cluster: &Cluster, name: &str) -> Result<(), String> {
+async fn run_checks(cluster: &Cluster, name: &str) -> Result<(), String> {
     let before = leadership(cluster).await;
-    a_user_works(cluster, name).await?;
-    all_are_up(cluster).await?;
+    check_user_requests(cluster, name).await?;
+    check_servers_up(cluster).await?;
     let after = leadership(cluster).await;
     if after == before { Ok(()) } else { Err(format!("an election: {before:?}, {after:?}")) }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_at_every_port_are_not_noticed() {
+async fn connection_floods_do_not_affect_users() {
     let _alone = one_flood_at_a_time().await;
-    let cluster = cluster_of_few_descriptors().await;
-    for manner in Manner::ALL {
-        let flood = Crowd::start(&addresses(&cluster), manner);
-        flood.stands().await;
-        assert_eq!(nobody_notices(&cluster, &format!("{manner:?}")).await, Ok(()), "{manner:?}");
+    let cluster = cluster_with_fd_limit().await;
+    for manner in StallMode::ALL {
+        let flood = ConnectionFlood::start(&addresses(&cluster), manner);
+        flood.wait_established().await;
+        assert_eq!(check_unaffected(&cluster, &format!("{manner:?}")).await, Ok(()), "{manner:?}");
     }
     // Each listener stays within its connection limit.
     for at in 0..3 {
@@ -110,11 +112,11 @@ async fn strangers_at_every_port_are_not_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_dies_among_strangers_is_replaced() {
+async fn failover_works_during_a_flood() {
     let _alone = one_flood_at_a_time().await;
-    let mut cluster = cluster_of_few_descriptors().await;
-    let flood = Crowd::start(&addresses(&cluster), Manner::HalfHead);
-    flood.stands().await;
+    let mut cluster = cluster_with_fd_limit().await;
+    let flood = ConnectionFlood::start(&addresses(&cluster), StallMode::HalfHead);
+    flood.wait_established().await;
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
     let next = cluster.leader().await;
@@ -122,19 +124,19 @@ async fn a_leader_that_dies_among_strangers_is_replaced() {
     let mut round = 0;
     until("a user works as ever", async || {
         round += 1;
-        let worked = nobody_notices(&cluster, &format!("after-{round}")).await;
+        let worked = check_unaffected(&cluster, &format!("after-{round}")).await;
         worked.map_err(|noticed| eprintln!("{noticed}")).is_ok()
     })
     .await;
 }
 
 /// Maximum memory growth of a process from unread downloads, in bytes.
-const MEMORY: u64 = 128 << 20;
+const MAX_MEMORY_GROWTH: u64 = 128 << 20;
 const DOWNLOADS: usize = 900;
 
 /// One user starts 900 downloads and reads none, while another user keeps working.
 #[tokio::test(flavor = "multi_thread")]
-async fn downloads_that_nobody_reads_take_little_memory_and_are_not_noticed() {
+async fn unread_downloads_use_little_memory_and_do_not_affect_others() {
     let _alone = one_flood_at_a_time().await;
     let cluster = Cluster::start(1, 2).await;
     let (anna, ben) = (cluster.user("anna").await, cluster.user("ben").await);
@@ -155,8 +157,8 @@ async fn downloads_that_nobody_reads_take_little_memory_and_are_not_noticed() {
     // Long enough for all read-ahead to finish.
     while begun.elapsed() < Duration::from_secs(5) {
         let (path, bytes, asked) = (format!("/{}", begun.elapsed().as_micros()), noise(1, 40_000), Instant::now());
-        let (status, said) = cluster.put(&ben, 0, &format!("/write?path={path}"), bytes.clone(), &[]).await;
-        assert_eq!(status, 201, "{said}");
+        let (status, reply) = cluster.put(&ben, 0, &format!("/write?path={path}"), bytes.clone(), &[]).await;
+        assert_eq!(status, 201, "{reply}");
         assert!(cluster.read(&ben, 0, &path).await == Ok(bytes));
         longest = longest.max(asked.elapsed());
     }
@@ -164,7 +166,7 @@ async fn downloads_that_nobody_reads_take_little_memory_and_are_not_noticed() {
     for (process, before) in processes().zip(before) {
         let grown = process.peak_memory() - before;
         println!("{DOWNLOADS} unread downloads: {} MiB more at {}", grown >> 20, process.name);
-        assert!(grown < MEMORY, "{}: {grown} bytes", process.name);
+        assert!(grown < MAX_MEMORY_GROWTH, "{}: {grown} bytes", process.name);
     }
 
     // A client that resumes reading gets the complete file.

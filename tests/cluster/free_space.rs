@@ -38,38 +38,38 @@ async fn with_capacities(setup: &Setup, capacities: &[&str]) -> Cluster {
 
 async fn delete(cluster: &Cluster, path: &str) {
     let body = json!({"path": path, "permanently": true, "recursive": true});
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/delete", &body).await.0, 204);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/delete", &body).await.0, 204);
 }
 
-async fn waits(cluster: &Cluster, node: usize) -> Vec<Value> {
+async fn pending_deletions(cluster: &Cluster, node: usize) -> Vec<Value> {
     let replication = cluster.get(node, "/replication").await.1;
     replication["to_delete"].as_array().cloned().expect("a list")
 }
 
-fn shown(cluster: &Cluster, command: [&str; 2]) -> String {
-    let shown = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
+fn cli_output(cluster: &Cluster, command: [&str; 2]) -> String {
+    let cli_output = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(command)
         .args(["--url", cluster.url(0)])
         .env("RINGMASTER_TOKEN", &cluster.admin.token)
         .output()
         .expect("the command runs");
-    String::from_utf8_lossy(&shown.stdout).into_owned()
+    String::from_utf8_lossy(&cli_output.stdout).into_owned()
 }
 
 /// Writes a file and returns the ids of its servers, the primary first.
-async fn placed(cluster: &Cluster, number: u64, bytes: usize) -> Vec<u64> {
+async fn write_and_locate(cluster: &Cluster, number: u64, bytes: usize) -> Vec<u64> {
     let (status, stat) =
-        cluster.insist_put(&cluster.admin, 0, &format!("/write?path=/{number}"), &noise(number, bytes)).await;
+        cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path=/{number}"), &noise(number, bytes)).await;
     assert_eq!(status, 201, "{stat}");
     stat["replicas"].as_array().expect("a list").iter().filter_map(|replica| replica["server_id"].as_u64()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_above_the_high_water_mark_is_passed_by() {
+async fn placement_skips_a_server_above_the_high_water_mark() {
     let setup = Setup::new(1, 3).with("RINGMASTER__PLACEMENT__HIGH_WATER", "30");
     let cluster = with_capacities(&setup, &["8MiB", "100MiB", "100MiB"]).await;
     let mut number = 0;
-    while !placed(&cluster, number, 3 * MIB).await.contains(&1) {
+    while !write_and_locate(&cluster, number, 3 * MIB).await.contains(&1) {
         number += 1;
     }
     until("it counts as full, with more than half of its room left", async || {
@@ -79,28 +79,28 @@ async fn a_server_above_the_high_water_mark_is_passed_by() {
     // Placement may use a slightly stale view.
     tokio::time::sleep(Duration::from_millis(100)).await;
     for number in 100..110 {
-        assert!(!placed(&cluster, number, 1000).await.contains(&1));
+        assert!(!write_and_locate(&cluster, number, 1000).await.contains(&1));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn by_room_a_larger_server_gets_more_files() {
+async fn placement_by_free_space_favours_a_larger_server() {
     let setup = Setup::new(1, 3).with("RINGMASTER__PLACEMENT__BY", "room");
     let cluster = with_capacities(&setup, &["100MiB", "100MiB", "800MiB"]).await;
     let mut at_the_large_one = 0;
     for number in 0..60 {
-        at_the_large_one += u32::from(placed(&cluster, number, 1000).await[0] == 3);
+        at_the_large_one += u32::from(write_and_locate(&cluster, number, 1000).await[0] == 3);
     }
     assert!(at_the_large_one > 30, "{at_the_large_one} of 60");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_server_gives_back_what_was_deleted_and_says_when() {
+async fn full_server_reclaims_deleted_space_and_reports_when() {
     let cluster = small_servers(3, &["24MiB", "24MiB"]).await;
     for number in 0..6 {
         let path = format!("/write?path=/d/{number}");
         assert_eq!(
-            cluster.insist_put(&cluster.admin, number % 3, &path, &noise(number as u64, 4 * MIB - 64)).await.0,
+            cluster.put_with_retry(&cluster.admin, number % 3, &path, &noise(number as u64, 4 * MIB - 64)).await.0,
             201
         );
     }
@@ -109,49 +109,49 @@ async fn a_full_server_gives_back_what_was_deleted_and_says_when() {
         ring["servers"].as_array().is_some_and(|rows| rows.iter().all(|row| row["full"] == true))
     })
     .await;
-    assert!(shown(&cluster, ["ring", "status"]).contains("accepts no new files: disk full"));
+    assert!(cli_output(&cluster, ["ring", "status"]).contains("accepts no new files: disk full"));
     let started = Instant::now();
     delete(&cluster, "/d").await;
 
     // Until then, the error and the status explain the pending deletions.
     let body = noise(9, 8 * MIB);
     until("the refusal says that it is about to end", async || {
-        let (status, said) = cluster.put(&cluster.admin, 1, "/write?path=/new", body.clone(), &[]).await;
-        assert_eq!((status, &said["code"]), (507, &json!("storage_full")), "{said}");
-        let detail = said["detail"].as_str().expect("a detail");
+        let (status, reply) = cluster.put(&cluster.admin, 1, "/write?path=/new", body.clone(), &[]).await;
+        assert_eq!((status, &reply["code"]), (507, &json!("storage_full")), "{reply}");
+        let detail = reply["detail"].as_str().expect("a detail");
         assert!(detail.contains("file server 1 is full"), "{detail}");
         detail.contains("12 copies of deleted data")
     })
     .await;
     for node in 0..3 {
         until("each node says what waits, and when it goes", async || {
-            let waits = waits(&cluster, node).await;
-            waits.len() == 2
-                && waits.iter().all(|row| {
+            let pending_deletions = pending_deletions(&cluster, node).await;
+            pending_deletions.len() == 2
+                && pending_deletions.iter().all(|row| {
                     row["copies"] == 6 && row["bytes"].as_u64() > Some(20 << 20) && row["held_until"].is_null()
                 })
         })
         .await;
     }
     for command in [["ring", "status"], ["replication", "status"]] {
-        let text = shown(&cluster, command);
+        let text = cli_output(&cluster, command);
         assert!(text.contains("6 copies pending deletion (about 2"), "{text}");
     }
     until("the file is taken", async || {
-        let (status, said) = cluster.put(&cluster.admin, 1, "/write?path=/new", body.clone(), &[]).await;
-        assert!(status == 201 || status == 507, "{said}");
+        let (status, reply) = cluster.put(&cluster.admin, 1, "/write?path=/new", body.clone(), &[]).await;
+        assert!(status == 201 || status == 507, "{reply}");
         status == 201
     })
     .await;
     println!("room was there {:?} after the deletion, of 15 minutes", started.elapsed());
     assert_eq!(cluster.read(&cluster.admin, 2, "/new").await, Ok(body));
-    until("nothing waits any more", async || waits(&cluster, 0).await.is_empty()).await;
+    until("nothing waits any more", async || pending_deletions(&cluster, 0).await.is_empty()).await;
 }
 
 /// Fifty uploads declare 60 MB each to servers of 400 MiB. They send one byte each, and in a second round as much as is
 /// buffered in memory.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_announced_and_does_not_come_takes_nobodys_room() {
+async fn declared_but_unsent_bytes_reserve_no_space() {
     const ANNOUNCED: usize = 60_000_000;
     let cluster = small_servers(1, &["400MiB", "400MiB"]).await;
     let (anna, ben) = (cluster.user("anna").await, cluster.user("ben").await);
@@ -177,8 +177,8 @@ async fn what_is_announced_and_does_not_come_takes_nobodys_room() {
         let mut written = 0;
         while start.elapsed() < Duration::from_secs(4) {
             let call = format!("/write?path=/{sent}-{written}");
-            let (status, said) = cluster.put(&ben, 0, &call, noise(written, 10_000), &[]).await;
-            assert_eq!(status, 201, "{sent} bytes each, file {written}: {said}");
+            let (status, reply) = cluster.put(&ben, 0, &call, noise(written, 10_000), &[]).await;
+            assert_eq!(status, 201, "{sent} bytes each, file {written}: {reply}");
             written += 1;
         }
         println!("{written} files beside 50 that do not come, {sent} bytes of each");
@@ -188,21 +188,21 @@ async fn what_is_announced_and_does_not_come_takes_nobodys_room() {
 
 /// A read that began before the deletion may have to reopen its file. The read runs at a follower.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_running_read_needs_stays_and_what_it_does_not_need_goes() {
+async fn reclaiming_space_spares_blobs_of_running_reads() {
     let cluster = small_servers(3, &["48MiB", "48MiB"]).await;
     let (slow, other) = (noise(1, 20 * MIB), noise(2, 20 * MIB));
     for (path, bytes) in [("/slow", &slow), ("/earlier", &other)] {
         let call = format!("/write?path={path}");
-        assert_eq!(cluster.insist_put(&cluster.admin, 0, &call, bytes).await.0, 201);
+        assert_eq!(cluster.put_with_retry(&cluster.admin, 0, &call, bytes).await.0, 201);
     }
     delete(&cluster, "/earlier").await;
     // Advances the state: a read at the very state of the deletion could have begun just before it.
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/between", b"bytes").await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/between", b"bytes").await.0, 201);
     let follower = cluster.follower().await;
     let call = format!("{}/read?path=/slow", cluster.url(follower));
-    let answer = cluster.http.get(call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
-    assert_eq!(answer.status(), 200);
-    let mut stream = answer.bytes_stream();
+    let response = cluster.http.get(call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
+    assert_eq!(response.status(), 200);
+    let mut stream = response.bytes_stream();
     let mut got = stream.next().await.expect("a piece").expect("whole").to_vec();
     delete(&cluster, "/slow").await;
 
@@ -215,8 +215,8 @@ async fn what_a_running_read_needs_stays_and_what_it_does_not_need_goes() {
     // A third file gets no space while the read runs, despite constant retries.
     let start = Instant::now();
     while start.elapsed() < Duration::from_secs(20) {
-        let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/b", noise(4, 20 * MIB), &[]).await;
-        assert_eq!(status, 507, "{said}");
+        let (status, reply) = cluster.put(&cluster.admin, 0, "/write?path=/b", noise(4, 20 * MIB), &[]).await;
+        assert_eq!(status, 507, "{reply}");
         assert_eq!(cluster.blobs_on_disks().len(), 6, "both copies of what is read, and of what was written twice");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
@@ -231,21 +231,21 @@ async fn what_a_running_read_needs_stays_and_what_it_does_not_need_goes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_that_keeps_what_was_deleted_is_named() {
+async fn backup_hold_is_reported_as_blocking_deletions() {
     let cluster = small_servers(1, &["12MiB", "12MiB"]).await;
     let bytes = noise(1, 12 * MIB - 64);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/a", &bytes).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/a", &bytes).await.0, 201);
     let hold = json!({"hold_id": "0".repeat(32), "ttl_ms": 600_000});
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/hold", &hold).await.0, 204);
     delete(&cluster, "/a").await;
     until("the refusal names the backup", async || {
-        let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/b", noise(2, 4 * MIB), &[]).await;
-        assert_eq!(status, 507, "{said}");
-        said["detail"].as_str().is_some_and(|detail| detail.contains("a backup holds them"))
+        let (status, reply) = cluster.put(&cluster.admin, 0, "/write?path=/b", noise(2, 4 * MIB), &[]).await;
+        assert_eq!(status, 507, "{reply}");
+        reply["detail"].as_str().is_some_and(|detail| detail.contains("a backup holds them"))
     })
     .await;
-    assert!(waits(&cluster, 0).await.iter().all(|row| row["held_until"].is_string()));
-    assert!(shown(&cluster, ["ring", "status"]).contains("retained for a backup until"));
+    assert!(pending_deletions(&cluster, 0).await.iter().all(|row| row["held_until"].is_string()));
+    assert!(cli_output(&cluster, ["ring", "status"]).contains("retained for a backup until"));
     let release = json!({"hold_id": "0".repeat(32)});
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/release", &release).await.0, 204);
     until("the file is taken", async || {
@@ -269,7 +269,7 @@ fn streamed(bytes: &[u8]) -> reqwest::Body {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_servers_of_different_size_those_with_room_take_a_large_file_however_it_comes() {
+async fn large_uploads_of_all_kinds_go_to_servers_with_space() {
     let cluster = small_servers(3, &["40MiB", "300MiB", "40MiB", "300MiB"]).await;
     let bytes = noise(1, 60 * MIB);
     let boundary = "----form";
@@ -293,14 +293,14 @@ async fn of_servers_of_different_size_those_with_room_take_a_large_file_however_
     }
     // A file without space for two copies is refused before its body arrives.
     let start = Instant::now();
-    let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/huge", noise(2, 250 * MIB), &[]).await;
-    assert_eq!((status, &said["code"]), (507, &json!("storage_full")), "{said}");
+    let (status, reply) = cluster.put(&cluster.admin, 0, "/write?path=/huge", noise(2, 250 * MIB), &[]).await;
+    assert_eq!((status, &reply["code"]), (507, &json!("storage_full")), "{reply}");
     println!("refused after {:?}", start.elapsed());
 }
 
 /// The remaining stream continues, and repair recreates the lost copy on a server with free space.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_runs_full_in_the_middle_of_an_upload_costs_its_client_nothing() {
+async fn upload_survives_a_server_filling_up() {
     let cluster = small_servers(1, &["60MiB", "60MiB", "200MiB"]).await;
     let bytes = noise(1, 30 * MIB);
     let (sender, receiver) = tokio::sync::mpsc::channel::<Result<Vec<u8>, std::io::Error>>(1);
@@ -322,9 +322,9 @@ async fn a_server_that_runs_full_in_the_middle_of_an_upload_costs_its_client_not
         sender.send(Ok(piece)).await.expect("it is taken");
     }
     drop(sender);
-    let answer = upload.await.expect("no panic").expect("an answer");
-    assert_eq!(answer.status(), 201);
-    let stat: Value = answer.json().await.expect("JSON");
+    let response = upload.await.expect("no panic").expect("an answer");
+    assert_eq!(response.status(), 201);
+    let stat: Value = response.json().await.expect("JSON");
     assert_eq!(replicas(&stat), [2, 3], "{stat}");
     let log = cluster.nodes[0].log_text();
     assert!(log.contains("file server 1 has no free space for the blob"), "the first server ran full midway");

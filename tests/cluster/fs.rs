@@ -8,10 +8,11 @@ use bytes::Bytes;
 use serde_json::json;
 
 use calls::{append, child, client, code, create, file, id, lock, post, root};
-use ringmaster_client::{Block, ReadOptions};
+use ringmaster_client::{FileRangeData, ReadOptions};
 use ringmaster_harness::{Cluster, noise};
 use ringmaster_protocol::fs::{
-    Create, Edit, InodeKind, LockType, MAX_PATCH_BYTES, Patch, PosixChange, RangeLock, Rename, Unlink,
+    CreateInodeRequest, EditParams, InodeKindName, LockType, MAX_PATCH_BYTES, PatchParams, PosixUpdate, RangeLockInfo,
+    RenameRequest, UnlinkRequest,
 };
 use ringmaster_protocol::problem::Code;
 
@@ -20,9 +21,9 @@ async fn creates_lists_renames_and_unlinks_with_attributes() {
     let cluster = Cluster::start(1, 1).await;
     let fs = client(&cluster, &cluster.admin);
     let top = root(&fs).await;
-    let dir = create(&fs, top, "d", InodeKind::Directory).await;
-    let set = PosixChange { mode: Some(0o640), uid: Some(7), mtime_ns: Some(-5), ..PosixChange::default() };
-    let new = Create { at: child(dir, "a &+é.png"), set, ..Create::default() };
+    let dir = create(&fs, top, "d", InodeKindName::Directory).await;
+    let set = PosixUpdate { mode: Some(0o640), uid: Some(7), mtime_ns: Some(-5), ..PosixUpdate::default() };
+    let new = CreateInodeRequest { at: child(dir, "a &+é.png"), set, ..CreateInodeRequest::default() };
     let made = fs.create_inode(&new).await.unwrap();
     let posix = made.inode.posix;
     assert_eq!((posix.mode, posix.uid, posix.gid, posix.mtime_ns), (Some(0o640), Some(7), None, -5));
@@ -33,34 +34,43 @@ async fn creates_lists_renames_and_unlinks_with_attributes() {
     let listed = &cluster.get(0, "/list?path=/d").await.1["files"][0];
     assert_eq!((&listed["posix"], &listed["content_type"]), (&json!(posix), &json!("image/png")));
 
-    let link =
-        Create { at: child(dir, "link"), kind: InodeKind::Symlink, target: Some("../x".into()), ..Create::default() };
+    let link = CreateInodeRequest {
+        at: child(dir, "link"),
+        kind: InodeKindName::Symlink,
+        target: Some("../x".into()),
+        ..CreateInodeRequest::default()
+    };
     let link = fs.create_inode(&link).await.unwrap().inode.file_id;
     assert_eq!(cluster.read(&cluster.admin, 0, "/d/link").await.unwrap(), b"../x");
     assert_eq!(code(fs.patch(&id(link), &append(), "y".into()).await), Code::InvalidRequest);
-    create(&fs, dir, "pipe", InodeKind::Fifo).await;
+    create(&fs, dir, "pipe", InodeKindName::Fifo).await;
     assert_eq!(cluster.read(&cluster.admin, 0, "/d/pipe").await.unwrap(), b"");
     let first = cluster.get(0, &format!("/fs/list?file_id={dir}&limit=1")).await.1;
     let rest = fs.inodes(dir, first["next"].as_str()).await.unwrap();
-    assert_eq!(rest.inodes.iter().map(|it| it.posix.kind).collect::<Vec<_>>(), [InodeKind::Symlink, InodeKind::Fifo]);
+    assert_eq!(
+        rest.inodes.iter().map(|it| it.posix.kind).collect::<Vec<_>>(),
+        [InodeKindName::Symlink, InodeKindName::Fifo]
+    );
 
-    let plain = cluster.insist_put(&cluster.admin, 0, "/write?path=/plain", b"p").await.1["file_id"].as_u64().unwrap();
+    let plain =
+        cluster.put_with_retry(&cluster.admin, 0, "/write?path=/plain", b"p").await.1["file_id"].as_u64().unwrap();
     assert_eq!(cluster.get(0, "/stat?path=/plain").await.1.get("posix"), None);
     let changed = fs.set_inode(&id(plain), &set).await.unwrap();
     assert_eq!((changed.posix.mode, changed.version), (Some(0o640), 1));
-    let rename = Rename { from: child(top, "plain"), to: child(dir, "link"), no_replace: true, time_ns: Some(9) };
+    let rename =
+        RenameRequest { from: child(top, "plain"), to: child(dir, "link"), no_replace: true, time_ns: Some(9) };
     assert_eq!(code(fs.rename_inode(&rename).await), Code::AlreadyExists);
-    let moved = fs.rename_inode(&Rename { no_replace: false, ..rename }).await.unwrap();
+    let moved = fs.rename_inode(&RenameRequest { no_replace: false, ..rename }).await.unwrap();
     assert_eq!(
         moved.parents.iter().map(|it| (it.file_id, it.posix.mtime_ns)).collect::<Vec<_>>(),
         [(top, 9), (dir, 9)]
     );
     assert_eq!(cluster.read(&cluster.admin, 0, "/d/link").await.unwrap(), b"p");
 
-    let rmdir = Unlink { at: child(top, "d"), directory: true, time_ns: None };
+    let rmdir = UnlinkRequest { at: child(top, "d"), directory: true, time_ns: None };
     assert_eq!(code(fs.unlink(&rmdir).await), Code::NotEmpty);
     for inode in fs.inodes(dir, None).await.unwrap().inodes {
-        fs.unlink(&Unlink { at: child(dir, &inode.name), ..Unlink::default() }).await.unwrap();
+        fs.unlink(&UnlinkRequest { at: child(dir, &inode.name), ..UnlinkRequest::default() }).await.unwrap();
     }
     fs.unlink(&rmdir).await.unwrap();
     assert_eq!(code(fs.lookup(&rmdir.at).await), Code::NotFound);
@@ -82,22 +92,25 @@ async fn patches_and_drafts_change_exactly_their_bytes() {
         assert_eq!((status, &inode["version"]), (200, &json!(step + 2)), "{query}: {inode}");
         assert_eq!(cluster.read(&cluster.admin, (step + 1) % 3, "/f").await.unwrap(), expected.as_bytes());
     }
-    assert_eq!(fs.read_at(f, 6..99).await.unwrap(), Block { bytes: "3".into(), version: 5, size: 7 });
-    assert_eq!(fs.read_at(f, u64::MAX - 1..u64::MAX).await.unwrap(), Block { bytes: "".into(), version: 5, size: 7 });
+    assert_eq!(fs.read_at(f, 6..99).await.unwrap(), FileRangeData { bytes: "3".into(), version: 5, size: 7 });
+    assert_eq!(
+        fs.read_at(f, u64::MAX - 1..u64::MAX).await.unwrap(),
+        FileRangeData { bytes: "".into(), version: 5, size: 7 }
+    );
 
     let (draft, stale) = (fs.open_draft(f, false).await.unwrap().id, fs.open_draft(f, false).await.unwrap().id);
-    let edit = Edit { truncate: Some(4), writes: vec![2..3, 1..2], ..Edit::default() };
+    let edit = EditParams { truncate: Some(4), writes: vec![2..3, 1..2], ..EditParams::default() };
     assert_eq!(fs.patch_draft(draft, &edit, "cb".into()).await.unwrap().size, 4);
     assert_eq!(fs.read_draft(draft, 0..9).await.unwrap().bytes, "2bcd");
     assert_eq!(fs.inode(&id(f)).await.unwrap().size, 7);
-    let commit = async |draft| fs.patch(&id(f), &Patch { draft: Some(draft), ..append() }, "e".into()).await;
+    let commit = async |draft| fs.patch(&id(f), &PatchParams { draft: Some(draft), ..append() }, "e".into()).await;
     let origin = commit(draft).await.unwrap().origin;
     assert_eq!(fs.read_at(f, 0..9).await.unwrap().bytes, "2bcde");
     assert_eq!(code(commit(stale).await), Code::VersionConflict);
     fs.close_draft(stale).await.unwrap();
     assert_eq!(code(fs.read_draft(stale, 0..1).await), Code::NotFound);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/update?path=/f", b"new").await.0, 200);
-    let of_replaced = Patch { origin: Some(origin), ..append() };
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/update?path=/f", b"new").await.0, 200);
+    let of_replaced = PatchParams { origin: Some(origin), ..append() };
     assert_eq!(code(fs.patch(&id(f), &of_replaced, "x".into()).await), Code::VersionConflict);
 }
 
@@ -128,9 +141,12 @@ async fn locks_conflict_until_their_lease_ends() {
     let (held, wanted) = (lock(f, one, LockType::Exclusive), lock(f, other, LockType::Shared));
     assert_eq!(fs.set_range_lock(&held).await.unwrap(), Some(fs.inode(&id(f)).await.unwrap()));
     assert_eq!(code(fs.set_range_lock(&wanted).await), Code::Locked);
-    assert_eq!(fs.set_range_lock(&RangeLock { end: 5, kind: LockType::Unlock, ..held }).await.unwrap(), None);
-    assert_eq!(fs.test_range_lock(&wanted).await.unwrap(), Some(RangeLock { lease: 0, holder: 0, start: 5, ..held }));
-    let fenced = Patch { lease: Some(one), ..append() };
+    assert_eq!(fs.set_range_lock(&RangeLockInfo { end: 5, kind: LockType::Unlock, ..held }).await.unwrap(), None);
+    assert_eq!(
+        fs.test_range_lock(&wanted).await.unwrap(),
+        Some(RangeLockInfo { lease: 0, holder: 0, start: 5, ..held })
+    );
+    let fenced = PatchParams { lease: Some(one), ..append() };
     fs.patch(&id(f), &fenced, "a".into()).await.unwrap();
     fs.end_lease(one).await.unwrap();
     assert_eq!(code(fs.patch(&id(f), &fenced, "b".into()).await), Code::VersionConflict);

@@ -17,9 +17,9 @@ async fn sixty_four_writers_share_syncs() {
     let setup = Setup::new(3, 2).with("RINGMASTER__RAFT__SYNC_DELAY", "50ms").with_long_election_timeout();
     let cluster = Arc::new(Cluster::set_up(setup).await);
     for writer in 0..WRITERS {
-        let (status, answer) =
+        let (status, response) =
             cluster.put(&cluster.admin, writer % 3, &format!("/write?path=/locks/{writer}"), "x", &[]).await;
-        assert_eq!(status, 201, "{answer}");
+        assert_eq!(status, 201, "{response}");
     }
     let leader = cluster.leader().await;
     let before = (
@@ -59,8 +59,8 @@ async fn sixty_four_writers_share_syncs() {
 }
 
 /// Every `fdatasync` call of the nodes is slowed to a quarter of a second. A write that is acknowledged sooner was not
-/// synced, and one that waits for the leader's sync and then for a follower's takes half a second. The fastest of several
-/// writes is checked against both bounds, because a busy machine only makes writes slower.
+/// synced, and one that waits for the leader's sync and then for a follower's takes half a second. The fastest of
+/// several writes is checked against both bounds, because a busy machine only makes writes slower.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_writer_waits_for_two_syncs_in_parallel() {
     const SYNC: Duration = Duration::from_millis(250);
@@ -81,9 +81,9 @@ async fn one_writer_waits_for_two_syncs_in_parallel() {
     let mut fastest = Duration::MAX;
     for write in 0..WRITES {
         let start = Instant::now();
-        let (status, answer) =
+        let (status, response) =
             cluster.post(&cluster.admin, leader, "/mkdir", &json!({"path": format!("/{write}")})).await;
-        assert_eq!(status, 201, "{answer}");
+        assert_eq!(status, 201, "{response}");
         fastest = fastest.min(start.elapsed());
     }
     let syncs = cluster.metric(leader, "ringmaster_raft_log_syncs_total").await - before;

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::accounts::out;
-use crate::backup::{back_up, restore, unused};
+use crate::backup::{back_up, empty_cluster, restore};
 use ringmaster_harness::{Cluster, User, until};
 
 async fn members(cluster: &Cluster, user: &User, method: &str, body: Value) -> u16 {
@@ -18,7 +18,7 @@ async fn reads(cluster: &Cluster, user: &User, node: usize) -> u16 {
 /// Covers a shared directory, an unprivileged manager, membership changes, a lock that ends with the access, and the
 /// group's deletion.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_lives_and_what_was_shared_with_it_goes_with_it() {
+async fn group_shares_follow_membership_and_end_with_the_group() {
     let cluster = Cluster::start(3, 2).await;
     let (bob, eve, zoe) = (cluster.user("bob").await, cluster.user("eve").await, cluster.user("zoe").await);
     let admin = &cluster.admin;
@@ -94,19 +94,19 @@ async fn a_group_lives_and_what_was_shared_with_it_goes_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_has_the_groups() {
+async fn backup_includes_groups() {
     let old = Cluster::start(1, 1).await;
     let bob = old.user("bob").await;
     assert_eq!(old.put(&old.admin, 0, "/write?path=/team/plan", "bytes", &[]).await.0, 201);
     out(&old, Some(&old.admin), &["groups", "add", "team"], 0);
     out(&old, Some(&old.admin), &["groups", "add-member", "team", "bob", "--manager"], 0);
-    let told = out(&old, Some(&old.admin), &["share", "/team", "team"], 0);
-    assert_eq!(told, "members of team can read /team\n");
+    let reported = out(&old, Some(&old.admin), &["share", "/team", "team"], 0);
+    assert_eq!(reported, "members of team can read /team\n");
     assert_eq!(reads(&old, &bob, 0).await, 200);
     let folder = TempDir::new().expect("a directory");
     back_up(&old, folder.path()).await;
 
-    let new = unused(1, 1).await;
+    let new = empty_cluster(1, 1).await;
     let restored = restore(folder.path(), &new).await;
     assert_eq!((restored.code, &restored.out["groups"]), (Some(0), &json!(1)), "{}", restored.err);
     let bob = new.log_in("bob").await;

@@ -12,18 +12,18 @@ const BYTES: &[u8] = b"for some";
 /// A browser without an account, which stores the cookie of one link.
 struct Guest {
     http: reqwest::Client,
-    pass: Option<String>,
+    cookie: Option<String>,
 }
 
-struct Said {
+struct GuestResponse {
     status: u16,
     /// The redirect target.
-    to: Option<String>,
-    waits: bool,
+    location: Option<String>,
+    has_retry_after: bool,
     body: Vec<u8>,
 }
 
-impl Said {
+impl GuestResponse {
     fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -33,31 +33,36 @@ impl Guest {
     fn new() -> Self {
         Self {
             http: reqwest::Client::builder().no_proxy().redirect(Policy::none()).build().expect("a client"),
-            pass: None,
+            cookie: None,
         }
     }
 
-    async fn send(&mut self, request: RequestBuilder) -> Said {
+    async fn send(&mut self, request: RequestBuilder) -> GuestResponse {
         let mut request = request.header("Accept", "text/html,*/*");
-        if let Some(pass) = &self.pass {
-            request = request.header("Cookie", pass);
+        if let Some(cookie) = &self.cookie {
+            request = request.header("Cookie", cookie);
         }
-        let answer = request.send().await.expect("an answer");
-        let header = |name: &str| answer.headers().get(name).map(|value| value.to_str().expect("text").to_owned());
+        let response = request.send().await.expect("an answer");
+        let header = |name: &str| response.headers().get(name).map(|value| value.to_str().expect("text").to_owned());
         if let Some(set) = header("set-cookie") {
             assert!(set.contains("; Path=/link/") && set.contains("HttpOnly; SameSite=Lax"), "{set}");
-            self.pass = set.split(';').next().map(str::to_owned);
+            self.cookie = set.split(';').next().map(str::to_owned);
         }
-        let (to, waits) = (header("location"), header("retry-after").is_some());
-        Said { status: answer.status().as_u16(), to, waits, body: answer.bytes().await.expect("all of it").to_vec() }
+        let (location, has_retry_after) = (header("location"), header("retry-after").is_some());
+        GuestResponse {
+            status: response.status().as_u16(),
+            location,
+            has_retry_after,
+            body: response.bytes().await.expect("all of it").to_vec(),
+        }
     }
 
-    async fn get(&mut self, cluster: &Cluster, node: usize, path: &str) -> Said {
+    async fn get(&mut self, cluster: &Cluster, node: usize, path: &str) -> GuestResponse {
         let request = self.http.get(format!("{}{path}", cluster.url(node)));
         self.send(request).await
     }
 
-    async fn post(&mut self, cluster: &Cluster, node: usize, link: &str, form: &str) -> Said {
+    async fn post(&mut self, cluster: &Cluster, node: usize, link: &str, form: &str) -> GuestResponse {
         let request = self.http.request(Method::POST, format!("{}{link}", cluster.url(node)));
         let request = request.header("Content-Type", "application/x-www-form-urlencoded").body(form.to_owned());
         self.send(request).await
@@ -70,17 +75,17 @@ fn link(cluster: &Cluster, user: &User, arguments: &[&str]) -> String {
     url.path().to_owned()
 }
 
-async fn listed(cluster: &Cluster, user: &User, name: &str) -> Value {
+async fn find_key(cluster: &Cluster, user: &User, name: &str) -> Value {
     let keys = cluster.get_as(user, 1, "/keys").await.1;
     let found = keys["keys"].as_array().expect("a list").iter().find(|key| key["name"] == name).cloned();
     found.unwrap_or_else(|| panic!("{name} is not listed: {keys}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_link_has_so_many_downloads_at_all_nodes_together() {
+async fn download_limit_applies_across_nodes() {
     let cluster = Cluster::start(3, 2).await;
     let bob = cluster.user("bob").await;
-    assert_eq!(cluster.insist_put(&bob, 0, "/write?path=/report%E2%80%AEfdp.exe", BYTES).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&bob, 0, "/write?path=/report%E2%80%AEfdp.exe", BYTES).await.0, 201);
     let name = "/report\u{202e}fdp.exe";
     let link = link(&cluster, &bob, &["link", name, "--downloads", "3", "--ttl", "1h"]);
 
@@ -95,7 +100,7 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
     }
 
     // Twelve concurrent downloads, spread over the nodes.
-    let come = (0..12).map(|at| {
+    let visits = (0..12).map(|at| {
         let (cluster, link) = (&cluster, &link);
         async move {
             let mut guest = Guest::new();
@@ -103,23 +108,23 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
         }
     });
     let (mut let_in, mut refused) = (Vec::new(), 0);
-    for (said, guest) in futures_util::future::join_all(come).await {
-        match said.status {
-            303 => let_in.push((said.to.expect("it is sent on"), guest)),
+    for (output, guest) in futures_util::future::join_all(visits).await {
+        match output.status {
+            303 => let_in.push((output.location.expect("it is sent on"), guest)),
             404 => refused += 1,
-            other => panic!("{other}: {}", said.text()),
+            other => panic!("{other}: {}", output.text()),
         }
     }
     assert_eq!((let_in.len(), refused), (3, 9));
-    for (to, guest) in &mut let_in {
+    for (location, guest) in &mut let_in {
         for node in 0..3 {
-            let file = guest.get(&cluster, node, to).await;
+            let file = guest.get(&cluster, node, location).await;
             assert_eq!((file.status, &*file.body), (200, BYTES), "at node {node}");
         }
         assert_eq!(guest.post(&cluster, 0, &link, "").await.status, 303, "who comes again is not counted again");
     }
     assert_eq!(Guest::new().get(&cluster, 1, &link).await.status, 404);
-    let key = listed(&cluster, &bob, "link to /report\u{202e}fdp.exe").await;
+    let key = find_key(&cluster, &bob, "link to /report\u{202e}fdp.exe").await;
     assert_eq!(
         (&key["downloads"], &key["downloaded"], &key["password"]),
         (&json!(3), &json!(3), &json!(false)),
@@ -129,19 +134,19 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
     assert!(shown.contains("3 of 3 downloads") && !shown.contains('\u{202e}'), "{shown}");
 
     // A double click counts once, even before the first response arrives.
-    let asked = json!({"name": "one", "path": name, "permission": "read", "downloads": 1});
-    let made = cluster.post(&bob, 0, "/keys", &asked).await.1;
-    let link = made["link"].as_str().expect("a link");
+    let link_request = json!({"name": "one", "path": name, "permission": "read", "downloads": 1});
+    let created = cluster.post(&bob, 0, "/keys", &link_request).await.1;
+    let link = created["link"].as_str().expect("a link");
     for node in [0, 2] {
         assert_eq!(Guest::new().post(&cluster, node, link, "visitor=same").await.status, 303);
     }
     assert_eq!(Guest::new().post(&cluster, 1, link, "visitor=other").await.status, 404);
 
     // The link's access key and secret work in no other API, where downloads would not be counted.
-    let half = |of: &str| made[of].as_str().expect("text");
+    let field = |of: &str| created[of].as_str().expect("text");
     for node in 0..3 {
         let request = cluster.http.get(format!("{}/read", cluster.url(node))).query(&[("path", name)]);
-        let request = request.basic_auth(half("access_key"), Some(half("secret_key")));
+        let request = request.basic_auth(field("access_key"), Some(field("secret_key")));
         assert_eq!(request.send().await.expect("an answer").status(), 401);
     }
     for (wrong, status) in [
@@ -155,15 +160,15 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_link_with_a_password_opens_to_who_knows_it() {
+async fn protected_link_requires_its_password() {
     let cluster = Cluster::start(3, 2).await;
     let (ann, bob) = (cluster.user("ann").await, cluster.user("bob").await);
-    assert_eq!(cluster.insist_put(&ann, 0, "/write?path=/trip/a.txt", BYTES).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&ann, 0, "/write?path=/trip/a.txt", BYTES).await.0, 201);
     let share = json!({"path": "/trip", "username": "bob", "permission": "read"});
     assert_eq!(cluster.post(&ann, 0, "/share", &share).await.0, 200);
     let link = link(&cluster, &bob, &["link", "ann:/trip", "--password=let me in"]);
-    let listed = listed(&cluster, &bob, "link to ann:/trip").await;
-    assert_eq!((&listed["password"], &listed["downloads"]), (&json!(true), &Value::Null));
+    let find_key = find_key(&cluster, &bob, "link to ann:/trip").await;
+    assert_eq!((&find_key["password"], &find_key["downloads"]), (&json!(true), &Value::Null));
 
     let mut guest = Guest::new();
     let page = guest.get(&cluster, 1, &link).await;
@@ -182,14 +187,14 @@ async fn a_link_with_a_password_opens_to_who_knows_it() {
     }
 
     // Wrong passwords throttle only this link.
-    let asked = json!({"name": "b", "path": "/trip", "permission": "read", "password": "b"});
-    let made = cluster.post(&ann, 0, "/keys", &asked).await.1;
-    let other = made["link"].as_str().expect("a link").to_owned();
+    let link_request = json!({"name": "b", "path": "/trip", "permission": "read", "password": "b"});
+    let created = cluster.post(&ann, 0, "/keys", &link_request).await.1;
+    let other = created["link"].as_str().expect("a link").to_owned();
     let mut last = 0;
     for _ in 0..12 {
-        let said = Guest::new().post(&cluster, 0, &link, "password=guess").await;
-        last = said.status;
-        assert_eq!(said.waits, last == 429, "{}", said.text());
+        let output = Guest::new().post(&cluster, 0, &link, "password=guess").await;
+        last = output.status;
+        assert_eq!(output.has_retry_after, last == 429, "{}", output.text());
     }
     assert_eq!(last, 429);
     assert_eq!(Guest::new().post(&cluster, 0, &link, "password=let+me+in").await.status, 429, "unseen");
@@ -204,15 +209,15 @@ async fn a_link_with_a_password_opens_to_who_knows_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_strangers_share_waits_where_the_user_wants_it() {
+async fn shares_from_unknown_users_can_require_acceptance() {
     let cluster = Cluster::start(3, 1).await;
     let (ann, bob) = (cluster.user("ann").await, cluster.user("bob").await);
     for path in ["/a", "/b", "/c"] {
-        assert_eq!(cluster.insist_put(&ann, 0, &format!("/write?path={path}"), BYTES).await.0, 201);
+        assert_eq!(cluster.put_with_retry(&ann, 0, &format!("/write?path={path}"), BYTES).await.0, 201);
     }
     let share = async |path: &str| {
-        let asked = json!({"path": path, "username": "bob", "permission": "read"});
-        let (status, granted) = cluster.post(&ann, 0, "/share", &asked).await;
+        let link_request = json!({"path": path, "username": "bob", "permission": "read"});
+        let (status, granted) = cluster.post(&ann, 0, "/share", &link_request).await;
         assert_eq!(status, 200, "{granted}");
         granted["file_id"].as_u64().expect("an id").to_string()
     };
@@ -231,7 +236,7 @@ async fn what_strangers_share_waits_where_the_user_wants_it() {
         assert_eq!(cluster.get_as(&bob, node, &format!("/stat?file_id={b}")).await.0, 404);
     }
     let waiting = by_hand(&["shares", "--waiting"]);
-    assert!(["ann", &b, &c].iter().all(|told| waiting.contains(told)), "{waiting}");
+    assert!(["ann", &b, &c].iter().all(|reported| waiting.contains(reported)), "{waiting}");
     assert!(out(&cluster, Some(&ann), &["shares", "/b"], 0).contains("not accepted yet"));
     by_hand(&["shares", "--accept", &b]);
     by_hand(&["shares", "--decline", &c]);

@@ -4,12 +4,12 @@ use std::time::Instant;
 
 use serde_json::json;
 
-use crate::backup::{quick, write};
+use crate::backup::{fast_setup, write};
 use ringmaster_harness::{Cluster, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hold_keeps_deleted_bytes_until_it_ends() {
-    let cluster = Cluster::set_up(quick(1, 2)).await;
+    let cluster = Cluster::set_up(fast_setup(1, 2)).await;
     // Measures how long garbage collection takes without a hold.
     write(&cluster, "/unheld", noise(9, 10_000)).await;
     assert_eq!(
@@ -33,11 +33,11 @@ async fn a_hold_keeps_deleted_bytes_until_it_ends() {
     tokio::time::sleep(linger * 2).await;
     assert_eq!(cluster.blobs_on_disks().len(), 2);
     let url = format!("{}/admin/backup/blob?blob_id={blob}&size=10000", cluster.url(0));
-    let answer = cluster.http.get(&url).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
-    assert_eq!(answer.status().as_u16(), 200);
-    assert_eq!(answer.bytes().await.expect("the bytes"), noise(1, 10_000));
-    let answer = cluster.http.get(&url).bearer_auth(&eve.token).send().await.expect("an answer");
-    assert_eq!(answer.status().as_u16(), 403, "for admins");
+    let response = cluster.http.get(&url).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
+    assert_eq!(response.status().as_u16(), 200);
+    assert_eq!(response.bytes().await.expect("the bytes"), noise(1, 10_000));
+    let response = cluster.http.get(&url).bearer_auth(&eve.token).send().await.expect("an answer");
+    assert_eq!(response.status().as_u16(), 403, "for admins");
 
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/hold", &renew).await.0, 204);
     let release = json!({"hold_id": "0".repeat(32)});
@@ -55,7 +55,7 @@ async fn a_hold_keeps_deleted_bytes_until_it_ends() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_whose_garbage_a_backup_may_read_is_not_released() {
-    let cluster = Cluster::set_up(quick(1, 2)).await;
+    let cluster = Cluster::set_up(fast_setup(1, 2)).await;
     write(&cluster, "/a", noise(1, 10_000)).await;
     let post = async |path, body| cluster.post(&cluster.admin, 0, path, &body).await;
     let hold_id = "0".repeat(32);

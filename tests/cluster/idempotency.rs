@@ -6,7 +6,7 @@ use tokio::io::AsyncWriteExt as _;
 use ringmaster_harness::{Cluster, Setup, files_below, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeated_operation_has_one_effect_and_the_same_answer() {
+async fn retry_has_one_effect_and_the_same_response() {
     let mut cluster = Cluster::start(3, 3).await;
     let admin = cluster.admin.clone();
     let write = [("Idempotency-Key", "write-1")];
@@ -16,7 +16,7 @@ async fn a_repeated_operation_has_one_effect_and_the_same_answer() {
     let (status, second) = cluster.put(&admin, 1, "/update?path=/once", "more bytes", &update).await;
     assert_eq!((status, &second["version"]), (200, &json!(2)), "{second}");
     let lock_body = json!({"path": "/once"});
-    let (status, held) = keyed(&cluster, 2, "/lock", &lock_body, "lock-1").await;
+    let (status, held) = post_with_key(&cluster, 2, "/lock", &lock_body, "lock-1").await;
     assert_eq!(status, 200, "{held}");
 
     let leader = cluster.leader().await;
@@ -32,14 +32,14 @@ async fn a_repeated_operation_has_one_effect_and_the_same_answer() {
                 (200, second.clone())
             );
             assert_eq!(
-                keyed(&cluster, node, "/lock", &lock_body, "lock-1").await,
+                post_with_key(&cluster, node, "/lock", &lock_body, "lock-1").await,
                 (200, held.clone()),
                 "the same token again"
             );
             // The same key for another request.
             for (call, body) in [("/write?path=/once", "other"), ("/write?path=/twice", "bytes")] {
-                let (status, answer) = cluster.put(&admin, node, call, body, &write).await;
-                assert_eq!((status, answer["code"].as_str()), (422, Some("idempotency_key_reused")), "{answer}");
+                let (status, response) = cluster.put(&admin, node, call, body, &write).await;
+                assert_eq!((status, response["code"].as_str()), (422, Some("idempotency_key_reused")), "{response}");
             }
         }
     }
@@ -51,19 +51,23 @@ async fn a_repeated_operation_has_one_effect_and_the_same_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_is_remembered_as_well() {
+async fn retry_repeats_a_rejection() {
     let cluster = Cluster::start(3, 2).await;
     let body = json!({"path": "/not-there"});
-    let (status, first) = keyed(&cluster, 0, "/delete", &body, "delete-1").await;
+    let (status, first) = post_with_key(&cluster, 0, "/delete", &body, "delete-1").await;
     assert_eq!(status, 404, "{first}");
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/not-there", "now it is", &[]).await.0, 201);
-    assert_eq!(keyed(&cluster, 1, "/delete", &body, "delete-1").await.0, 404, "the same operation, the same answer");
-    assert_eq!(keyed(&cluster, 1, "/delete", &body, "delete-2").await.0, 204);
+    assert_eq!(
+        post_with_key(&cluster, 1, "/delete", &body, "delete-1").await.0,
+        404,
+        "the same operation, the same answer"
+    );
+    assert_eq!(post_with_key(&cluster, 1, "/delete", &body, "delete-2").await.0, 204);
 }
 
 /// A delayed attempt must not take effect after its client has received a rejection.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_before_the_bytes_have_come_is_remembered_as_well() {
+async fn retry_repeats_a_rejection_made_before_the_body_arrived() {
     let cluster = Cluster::start(3, 2).await;
     let admin = &cluster.admin;
     let (write, update) = ([("Idempotency-Key", "write-1")], [("Idempotency-Key", "update-1")]);
@@ -74,8 +78,8 @@ async fn a_refusal_before_the_bytes_have_come_is_remembered_as_well() {
     for node in 0..3 {
         assert_eq!(cluster.put(admin, node, "/update?path=/late", "late", &update).await.0, 404);
         assert_eq!(cluster.put(admin, node, "/update?path=/late", large.clone(), &update).await.0, 404);
-        let (status, answer) = cluster.put(admin, node, "/update?path=/other", "late", &update).await;
-        assert_eq!((status, answer["code"].as_str()), (422, Some("idempotency_key_reused")), "{answer}");
+        let (status, response) = cluster.put(admin, node, "/update?path=/other", "late", &update).await;
+        assert_eq!((status, response["code"].as_str()), (422, Some("idempotency_key_reused")), "{response}");
     }
     assert_eq!(cluster.post(admin, 0, "/delete", &json!({"path": "/late"})).await.0, 204);
     assert_eq!(cluster.put(admin, 2, "/write?path=/late", "late", &write).await.0, 409, "the same operation");
@@ -87,7 +91,7 @@ async fn a_refusal_before_the_bytes_have_come_is_remembered_as_well() {
 /// The first attempt stalls mid-body at one node, and its retry at another node is rejected. The first attempt must not
 /// take effect after that.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_attempt_that_hangs_does_nothing_after_its_repeat_was_refused() {
+async fn stalled_attempt_has_no_effect_after_its_retry_is_rejected() {
     // A body for a pack would be buffered in memory until it is complete.
     let cluster = Cluster::set_up(Setup::new(3, 2).without_packs()).await;
     let admin = &cluster.admin;
@@ -105,15 +109,15 @@ async fn an_attempt_that_hangs_does_nothing_after_its_repeat_was_refused() {
         .await;
         let (status, held) = cluster.post(admin, 1, "/lock", &json!({"path": "/f"})).await;
         assert_eq!(status, 200, "{held}");
-        let (status, answer) = cluster.put(admin, 1, "/update?path=/f", "two", &key).await;
-        assert_eq!(status, 423, "{answer}");
+        let (status, response) = cluster.put(admin, 1, "/update?path=/f", "two", &key).await;
+        assert_eq!(status, 423, "{response}");
         let unlock = json!({"lock_token": held["lock_token"]});
         assert_eq!(cluster.post(admin, 1, "/unlock", &unlock).await.0, 204);
         rest.write_all(b"o").await.expect("it is sent");
         drop(rest);
     };
-    let ((status, answer), ()) = tokio::join!(hanging, meanwhile);
-    assert_eq!(status, 423, "the answer that the operation has had: {answer}");
+    let ((status, response), ()) = tokio::join!(hanging, meanwhile);
+    assert_eq!(status, 423, "the answer that the operation has had: {response}");
     assert_eq!(cluster.read(admin, 2, "/f").await, Ok(b"one".to_vec()));
 }
 
@@ -127,26 +131,26 @@ async fn two_users_may_choose_the_same_key() {
     assert_eq!(cluster.read(&bert, 0, "/a").await, Ok(b"bert's".to_vec()));
 }
 
-pub(crate) async fn keyed(cluster: &Cluster, node: usize, call: &str, body: &Value, key: &str) -> (u16, Value) {
+pub(crate) async fn post_with_key(cluster: &Cluster, node: usize, call: &str, body: &Value, key: &str) -> (u16, Value) {
     let request = cluster.http.post(format!("{}{call}", cluster.url(node))).bearer_auth(&cluster.admin.token);
-    let answer = request.header("Idempotency-Key", key).json(body).send().await.expect("an answer");
-    (answer.status().as_u16(), answer.json().await.unwrap_or(Value::Null))
+    let response = request.header("Idempotency-Key", key).json(body).send().await.expect("an answer");
+    (response.status().as_u16(), response.json().await.unwrap_or(Value::Null))
 }
 
 /// Signups are unauthenticated, so their idempotency keys are scoped by username.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_strangers_may_sign_up_under_the_same_key() {
+async fn two_signups_may_use_the_same_key() {
     let cluster = Cluster::start(1, 2).await;
     let signup = async |username: &str, password: &str| {
         let request = cluster.http.post(format!("{}/signup", cluster.url(0))).header("Idempotency-Key", "1");
-        let answer = request.json(&json!({"username": username, "password": password})).send().await;
-        let answer = answer.expect("an answer");
-        (answer.status().as_u16(), answer.json::<Value>().await.expect("JSON"))
+        let response = request.json(&json!({"username": username, "password": password})).send().await;
+        let response = response.expect("an answer");
+        (response.status().as_u16(), response.json::<Value>().await.expect("JSON"))
     };
     let (status, cora) = signup("cora", "correct horse").await;
     assert_eq!(status, 201, "{cora}");
     assert_eq!(signup("dora", "correct horse").await.0, 201);
     assert_eq!(signup("cora", "correct horse").await, (201, cora), "the same request, the same answer");
-    let (status, answer) = signup("cora", "another horse").await;
-    assert_eq!((status, answer["code"].as_str()), (422, Some("idempotency_key_reused")), "{answer}");
+    let (status, response) = signup("cora", "another horse").await;
+    assert_eq!((status, response["code"].as_str()), (422, Some("idempotency_key_reused")), "{response}");
 }

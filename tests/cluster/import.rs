@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::s3::must;
+use crate::s3::run_ok;
 use ringmaster_harness::{ServeProcess, this_release};
 use ringmaster_testkit::skip::skip;
 
@@ -16,7 +16,7 @@ async fn run(scenario: &str) {
     command.arg("-B").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/import/scenarios.py"));
     command.arg(scenario).env("RINGMASTER_BIN", this_release());
     command.env("PORTS", format!("{} {}", ports[0][0].number(), ports[1][0].number()));
-    must(command).await;
+    run_ok(command).await;
 }
 
 macro_rules! scenarios {

@@ -7,9 +7,9 @@ use crate::strace::Trace;
 const BLOB_TEST: &str = "syncs::a_blob_file_and_its_directory_are_synced_before_the_write_is_acknowledged";
 
 /// Without strace the test is skipped, and would pass with the bug.
-fn expect_caught_by_strace(bug: Plant, test: &str, complaint: &str) {
+fn expect_caught_by_strace(bug: Plant, test: &str, message: &str) {
     if Trace::is_available() {
-        ringmaster_testkit::rerun::expect_caught(bug, test, &[complaint]);
+        ringmaster_testkit::rerun::expect_caught(bug, test, &[message]);
     }
 }
 

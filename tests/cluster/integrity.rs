@@ -11,9 +11,9 @@ use ringmaster::domain::{BlobId, Epoch, NodeId};
 use ringmaster::trust::{Credentials, Identity};
 use serde_json::{from_value, json};
 
-use crate::absence::told;
+use crate::absence::server_metric;
 use crate::extents::{EXTENT, small_extents};
-use crate::repair::{admin_post, brisk, fill};
+use crate::repair::{admin_post, fast_repair, fill};
 use ringmaster_harness::{Cluster, Setup, files_below, noise, packed_below, sha256, trailer, until};
 
 /// The blob file of replica number `copy` of `path`.
@@ -42,7 +42,7 @@ fn flip_a_bit(file: &PathBuf) {
 async fn a_flipped_bit_a_truncated_and_a_missing_blob_are_served_right_and_repaired() {
     // With only two servers, each copy is repaired in place.
     for servers in [2, 4] {
-        let cluster = Cluster::set_up(brisk(3, servers).without_packs()).await;
+        let cluster = Cluster::set_up(fast_repair(3, servers).without_packs()).await;
         fill(&cluster, "f", 6).await;
         flip_a_bit(&copy_on_disk(&cluster, "/f0", 0).await);
         let truncated = copy_on_disk(&cluster, "/f1", 0).await;
@@ -55,7 +55,7 @@ async fn a_flipped_bit_a_truncated_and_a_missing_blob_are_served_right_and_repai
         }
         // The backup copy of /f3 is never read, so the scrubber must find it.
         admin_post(&cluster, "/admin/scrub", json!({})).await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
         let mut met = 0;
         for node in 0..3 {
             met += cluster.metric(node, "ringmaster_damaged_copies_total").await;
@@ -68,17 +68,17 @@ async fn a_flipped_bit_a_truncated_and_a_missing_blob_are_served_right_and_repai
 #[tokio::test(flavor = "multi_thread")]
 async fn with_both_copies_bad_there_is_an_error_and_never_wrong_bytes() {
     for packs in [false, true] {
-        both_copies_rot(packs).await;
+        check_both_copies_corrupt(packs).await;
     }
 }
 
-async fn both_copies_rot(packs: bool) {
-    let cluster = Cluster::set_up(Setup { packs, ..brisk(3, 4) }).await;
-    cluster.keep_nothing().await;
+async fn check_both_copies_corrupt(packs: bool) {
+    let cluster = Cluster::set_up(Setup { packs, ..fast_repair(3, 4) }).await;
+    cluster.disable_retention().await;
     fill(&cluster, "f", 2).await;
     for copy in [0, 1] {
         if packs {
-            let (_, file, start) = packed(&cluster, "/f0", copy).await;
+            let (_, file, start) = locate_packed_copy(&cluster, "/f0", copy).await;
             flip_at(&file, start + 10_000);
         } else {
             flip_a_bit(&copy_on_disk(&cluster, "/f0", copy).await);
@@ -95,18 +95,18 @@ async fn both_copies_rot(packs: bool) {
     })
     .await;
     assert_eq!(cluster.read(&cluster.admin, 1, "/f0").await, Err(500));
-    let (status, answer) = cluster.get(0, "/read?path=/f0").await;
-    assert_eq!((status, answer["code"].as_str()), (500, Some("data_corrupt")), "{answer}");
+    let (status, response) = cluster.get(0, "/read?path=/f0").await;
+    assert_eq!((status, response["code"].as_str()), (500, Some("data_corrupt")), "{response}");
     assert_eq!(cluster.listed(&cluster.admin).await.len(), 2, "the record is kept");
     // Writing a new version recovers the file.
-    let (status, answer) = cluster.put(&cluster.admin, 0, "/update?path=/f0", noise(9, 20_000), &[]).await;
-    assert_eq!(status, 200, "{answer}");
-    cluster.wait_whole(&cluster.admin, 2).await;
+    let (status, response) = cluster.put(&cluster.admin, 0, "/update?path=/f0", noise(9, 20_000), &[]).await;
+    assert_eq!(status, 200, "{response}");
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     cluster.wait_no_orphans(&cluster.admin).await;
 }
 
 /// Replaces the copy of `bytes` on server `at` with other content that has the same ids and valid checksums.
-async fn swap(cluster: &Cluster, at: usize, bytes: &[u8]) {
+async fn replace_content(cluster: &Cluster, at: usize, bytes: &[u8]) {
     let (clock, identity) = (SharedClock::system(), cluster.servers[at].identity());
     let server = ServerAddress {
         server_id: from_value(identity["server_id"].clone()).expect("an id"),
@@ -128,11 +128,11 @@ async fn swap(cluster: &Cluster, at: usize, bytes: &[u8]) {
 
 /// Only the digest in the index reveals the mismatch. With two servers, each copy is repaired in place.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_and_is_replaced() {
+async fn wrong_copy_with_valid_checksums_is_replaced_and_never_served() {
     let cluster = Cluster::set_up(Setup::new(1, 2).without_file_cache()).await;
     small_extents(&cluster).await;
     for at in 0..2 {
-        let compared = async || told(&cluster, at, "ringmaster_fileserver_inventories_total").await >= Some(1);
+        let compared = async || server_metric(&cluster, at, "ringmaster_fileserver_inventories_total").await >= Some(1);
         until("no inventory is under way, which would miss a copy while it is swapped", compared).await;
     }
     // A packed copy, a standalone copy and the first of two extents, each with full and ranged reads.
@@ -143,7 +143,7 @@ async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_a
         assert_eq!(status, 201, "{stat}");
         let primary = cluster.positions().await[&stat["replicas"][0]["server_id"].as_u64().expect("an id")];
         let first = &bytes[..size.min(EXTENT)];
-        swap(&cluster, primary, first).await;
+        replace_content(&cluster, primary, first).await;
         let digest = sha256(first);
         // Reads repeatedly, because a node that suspects the primary reads the backup.
         until("both copies are right again", async || {
@@ -160,7 +160,7 @@ async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_a
 }
 
 /// The server index, pack file and offset of replica number `copy` of `path`.
-async fn packed(cluster: &Cluster, path: &str, copy: usize) -> (usize, PathBuf, usize) {
+async fn locate_packed_copy(cluster: &Cluster, path: &str, copy: usize) -> (usize, PathBuf, usize) {
     let stat = cluster.get(0, &format!("/stat?path={path}")).await.1;
     let at = cluster.positions().await[&stat["replicas"][copy]["server_id"].as_u64().expect("an id")];
     let copies = packed_below(&cluster.servers[at].data).into_values();
@@ -178,8 +178,8 @@ fn flip_at(file: &PathBuf, byte: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() {
-    let mut cluster = Cluster::set_up(brisk(3, 4).without_file_cache()).await;
+async fn corrupt_packed_copies_and_lost_packs_are_repaired() {
+    let mut cluster = Cluster::set_up(fast_repair(3, 4).without_file_cache()).await;
     fill(&cluster, "f", 12).await;
     let all_are_served = async |cluster: &Cluster| {
         for number in 0..12_u64 {
@@ -188,15 +188,15 @@ async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() 
         }
     };
     // Corrupts content, a record header, and a backup copy that is never read.
-    let (_, file, start) = packed(&cluster, "/f0", 0).await;
+    let (_, file, start) = locate_packed_copy(&cluster, "/f0", 0).await;
     flip_at(&file, start + 10_000);
-    let (_, file, start) = packed(&cluster, "/f1", 0).await;
+    let (_, file, start) = locate_packed_copy(&cluster, "/f1", 0).await;
     flip_at(&file, start - 40);
-    let (_, file, start) = packed(&cluster, "/f2", 1).await;
+    let (_, file, start) = locate_packed_copy(&cluster, "/f2", 1).await;
     flip_at(&file, start);
     all_are_served(&cluster).await;
     admin_post(&cluster, "/admin/scrub", json!({})).await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     cluster.wait_no_orphans(&cluster.admin).await;
 
     // The servers restart with a missing pack index, a damaged one, and no packs at all.
@@ -217,7 +217,7 @@ async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() 
         }
         cluster.servers[at].start();
         cluster.wait_for_servers(4).await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
     }
     all_are_served(&cluster).await;
     cluster.wait_no_orphans(&cluster.admin).await;
@@ -225,7 +225,7 @@ async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_small_body_with_a_wrong_digest_never_reaches_a_file_server() {
-    let cluster = Cluster::set_up(crate::backup::quick(1, 1)).await;
+    let cluster = Cluster::set_up(crate::backup::fast_setup(1, 1)).await;
     let wrong = format!("sha-256=:{}=:", "A".repeat(43));
     let headers = [("Repr-Digest", wrong.as_str())];
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/a", noise(1, 1000), &headers).await.0, 422);

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use ringmaster_harness::{Cluster, Port, Process, join_token, until, write_secret};
 
 /// Configures an unregistered file server with this join token.
-pub(crate) fn newcomer(cluster: &Cluster, name: &str, token: &str) -> Process {
+pub(crate) fn new_server(cluster: &Cluster, name: &str, token: &str) -> Process {
     let (port, metrics) = (Port::take(), Port::take());
     write_secret(&cluster.dir.path().join(format!("{name}.token")), token);
     let text = format!(
@@ -34,28 +34,29 @@ fn secret(cluster: &Cluster) -> ClusterSecret {
 }
 
 pub(crate) fn uuid(server: &Process) -> ServerUuid {
-    let kept = fs::read(server.data.join("server.json")).expect("it has an identity");
-    let kept: Value = serde_json::from_slice(&kept).expect("JSON");
-    ServerUuid::parse(kept["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
+    let identity = fs::read(server.data.join("server.json")).expect("it has an identity");
+    let identity: Value = serde_json::from_slice(&identity).expect("JSON");
+    ServerUuid::parse(identity["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
 }
 
 /// Starts the server and asserts that it exits with an error that contains `why`.
-async fn is_refused(mut server: Process, why: &str) {
+async fn assert_refused(mut server: Process, why: &str) {
     server.start();
     let code = server.wait_exit().await;
-    let said = server.log_text();
-    assert!(code.is_some_and(|code| code != 0) && said.contains(why), "{why}: {said}");
+    let log = server.log_text();
+    assert!(code.is_some_and(|code| code != 0) && log.contains(why), "{why}: {log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_lets_one_server_in_and_no_other() {
+async fn join_token_admits_exactly_one_server() {
     let mut cluster = Cluster::start(3, 1).await;
     let token = join_token(&secret(&cluster), None);
-    let mut second = newcomer(&cluster, "second", token.as_str());
+    let mut second = new_server(&cluster, "second", token.as_str());
     second.start();
     cluster.servers.push(second);
     cluster.wait_for_servers(2).await;
-    is_refused(newcomer(&cluster, "third", token.as_str()), "already used by another or a removed file server").await;
+    assert_refused(new_server(&cluster, "third", token.as_str()), "already used by another or a removed file server")
+        .await;
     // The admitted server reconnects with and without the token, also after all nodes restart.
     cluster.servers[1].kill();
     fs::remove_file(cluster.dir.path().join("second.token")).expect("it was there");
@@ -68,37 +69,37 @@ async fn a_token_lets_one_server_in_and_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tokens_that_are_none_are_refused_with_what_to_do() {
+async fn rejects_invalid_tokens_with_a_hint() {
     let cluster = Cluster::start(1, 1).await;
     let clock = SharedClock::system();
     let ours = Authority::new(&secret(&cluster)).expect("an authority").public();
     let token = |ends_ms| JoinToken { authority: ours, id: TokenId(clock.random_u128()), ends_ms, replaces: None };
     let ended = token(clock.wall_ms() - 1).sign(&secret(&cluster));
-    is_refused(newcomer(&cluster, "late", ended.as_str()), "the join token has expired: create another").await;
+    assert_refused(new_server(&cluster, "late", ended.as_str()), "the join token has expired: create another").await;
     // A forgery with the public CA key but the wrong cluster secret.
     let forged = token(clock.wall_ms() + 60_000).sign(&ClusterSecret::from_bytes([1; 32]));
-    is_refused(newcomer(&cluster, "forger", forged.as_str()), "the join token is for another cluster").await;
-    is_refused(newcomer(&cluster, "careless", "a token"), "this is not a join token").await;
+    assert_refused(new_server(&cluster, "forger", forged.as_str()), "the join token is for another cluster").await;
+    assert_refused(new_server(&cluster, "careless", "a token"), "this is not a join token").await;
     // A server with another cluster's token trusts only that cluster, and so rejects these nodes.
     let foreign = join_token(&ClusterSecret::from_bytes([1; 32]), None);
-    let mut lost = newcomer(&cluster, "lost", foreign.as_str());
+    let mut lost = new_server(&cluster, "lost", foreign.as_str());
     lost.start();
     until("it says whom it does not believe", async || lost.log_text().contains("another cluster secret")).await;
     lost.kill();
-    let open = newcomer(&cluster, "open", join_token(&secret(&cluster), None).as_str());
+    let open = new_server(&cluster, "open", join_token(&secret(&cluster), None).as_str());
     let file = cluster.dir.path().join("open.token");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).expect("its mode is set");
-    is_refused(open, "chmod 600").await;
-    let server = newcomer(&cluster, "nameless", "x");
+    assert_refused(open, "chmod 600").await;
+    let server = new_server(&cluster, "nameless", "x");
     fs::remove_file(cluster.dir.path().join("nameless.token")).expect("it was there");
-    is_refused(server, "create a join token with `ringmaster join-token`").await;
+    assert_refused(server, "create a join token with `ringmaster join-token`").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
     let mut cluster = Cluster::start(1, 2).await;
-    let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/f", "bytes", &[]).await;
-    assert_eq!(status, 201, "{said}");
+    let (status, reply) = cluster.put(&cluster.admin, 0, "/write?path=/f", "bytes", &[]).await;
+    assert_eq!(status, 201, "{reply}");
     let own = uuid(&cluster.servers[1]);
     let old = cluster.as_server(1);
     cluster.servers[1].kill();
@@ -123,7 +124,7 @@ async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
         .expect("the binary runs");
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     let text = fs::read_to_string(&out).expect("a token");
-    is_refused(newcomer(&cluster, "another", &text), "the key of a different file server").await;
+    assert_refused(new_server(&cluster, "another", &text), "the key of a different file server").await;
     fs::rename(&out, &token).expect("moved");
     cluster.servers[1].start();
     cluster.wait_for_servers(2).await;
@@ -132,7 +133,7 @@ async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
         json!({"uuid": own, "server_id": 2, "epoch": 1, "capacity": 1, "free": 1, "used": 0, "blobs": 0, "errors": 0});
     until("the old key is refused", async || {
         let sent = old.post(format!("{}/heartbeat", cluster.member_url(0))).json(&body).send().await;
-        sent.is_ok_and(|answer| answer.status().as_u16() == 403)
+        sent.is_ok_and(|response| response.status().as_u16() == 403)
     })
     .await;
     until("the new one is heard", async || cluster.get(0, "/ring").await.1["servers"][1]["state"] == "up").await;
@@ -140,7 +141,7 @@ async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_was_removed_is_heard_no_more() {
+async fn removed_server_is_rejected() {
     let mut cluster = Cluster::start(3, 3).await;
     let server = cluster.as_server(2);
     let ring = cluster.get(0, "/ring").await.1;
@@ -154,8 +155,8 @@ async fn a_server_that_was_removed_is_heard_no_more() {
         sent.expect("an answer").status().as_u16()
     };
     assert_eq!(beats(0).await, 200);
-    let (status, said) = cluster.insist(&cluster.admin, 0, "/admin/drain", &json!({"server_id": id})).await;
-    assert_eq!(status, 200, "{said}");
+    let (status, reply) = cluster.post_with_retry(&cluster.admin, 0, "/admin/drain", &json!({"server_id": id})).await;
+    assert_eq!(status, 200, "{reply}");
     until("it can be removed", async || {
         cluster.post(&cluster.admin, 0, "/admin/remove", &json!({"server_id": id})).await.0 == 204
     })
@@ -174,7 +175,7 @@ async fn a_server_that_was_removed_is_heard_no_more() {
 
 /// Checks the calls that each role may make at the member port.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_role_acts_in_another() {
+async fn roles_are_limited_to_their_own_calls() {
     let cluster = Cluster::start(1, 1).await;
     let beat = json!({"uuid": uuid(&cluster.servers[0]), "server_id": 1, "epoch": 1, "capacity": 1, "free": 1, "used": 0, "blobs": 0, "errors": 0});
     let access = json!({"user_id": 1, "file_id": 2, "mode": "read"});
@@ -183,7 +184,7 @@ async fn no_role_acts_in_another() {
     let unknown = cluster.member(Identity::FileServer(ServerUuid(77)));
     let service = cluster.member(Identity::LockService);
     let operator = cluster.member(Identity::Operator);
-    let nobody = cluster.stranger();
+    let nobody = cluster.unauthenticated_client();
     let node = cluster.member(Identity::Directory(ringmaster::domain::NodeId(1)));
     for (call, body, allowed) in [
         ("/heartbeat", &beat, [200, 403, 403, 403, 401, 403]),
@@ -192,17 +193,17 @@ async fn no_role_acts_in_another() {
         ("/peer/1/calls", &json!({}), [403, 403, 403, 403, 403, 400]),
     ] {
         for (client, expected) in [&server, &unknown, &service, &operator, &nobody, &node].into_iter().zip(allowed) {
-            let answer = client.post(format!("{}{call}", cluster.member_url(0))).json(body).send().await;
-            assert_eq!(answer.expect("an answer").status().as_u16(), expected, "{call}");
+            let response = client.post(format!("{}{call}", cluster.member_url(0))).json(body).send().await;
+            assert_eq!(response.expect("an answer").status().as_u16(), expected, "{call}");
         }
     }
     // The user port serves no member calls, and the member port no user calls.
     for call in ["/heartbeat", "/register", "/inventory", "/access", "/join", "/restore/rows", "/peer/1/calls"] {
-        let answer = cluster.http.post(format!("{}{call}", cluster.url(0))).json(&json!({})).send().await;
-        assert_eq!(answer.expect("an answer").status().as_u16(), 404, "{call}");
+        let response = cluster.http.post(format!("{}{call}", cluster.url(0))).json(&json!({})).send().await;
+        assert_eq!(response.expect("an answer").status().as_u16(), 404, "{call}");
     }
     for call in ["/login", "/signup", "/mkdir", "/admin/policy"] {
-        let answer = operator.post(format!("{}{call}", cluster.member_url(0))).json(&json!({})).send().await;
-        assert_eq!(answer.expect("an answer").status().as_u16(), 404, "{call}");
+        let response = operator.post(format!("{}{call}", cluster.member_url(0))).json(&json!({})).send().await;
+        assert_eq!(response.expect("an answer").status().as_u16(), 404, "{call}");
     }
 }

@@ -7,27 +7,29 @@ use crate::accounts::out;
 use ringmaster_harness::{Cluster, PASSWORD, User, until};
 
 /// A client that authenticates with an access key and its secret.
-struct Key {
+struct KeyClient {
     access: String,
     secret: String,
 }
 
-impl Key {
-    fn of(made: &Value) -> Self {
-        let half = |of: &str| made[of].as_str().unwrap_or_else(|| panic!("{of}: {made}")).to_owned();
-        Self { access: half("access_key"), secret: half("secret_key") }
+impl KeyClient {
+    fn from_json(created: &Value) -> Self {
+        let field = |from_json: &str| {
+            created[from_json].as_str().unwrap_or_else(|| panic!("{from_json}: {created}")).to_owned()
+        };
+        Self { access: field("access_key"), secret: field("secret_key") }
     }
 
-    async fn make(cluster: &Cluster, user: &User, asked: &Value) -> Self {
-        let (status, made) = cluster.post(user, 0, "/keys", asked).await;
-        assert_eq!(status, 201, "{made}");
-        Self::of(&made)
+    async fn create(cluster: &Cluster, user: &User, key_request: &Value) -> Self {
+        let (status, created) = cluster.post(user, 0, "/keys", key_request).await;
+        assert_eq!(status, 201, "{created}");
+        Self::from_json(&created)
     }
 
     async fn send(&self, cluster: &Cluster, node: usize, method: Method, call: &str, body: Vec<u8>) -> (u16, Vec<u8>) {
         let request = cluster.http.request(method, format!("{}{call}", cluster.url(node)));
-        let answer = request.basic_auth(&self.access, Some(&self.secret)).body(body).send().await.expect("an answer");
-        (answer.status().as_u16(), answer.bytes().await.expect("all of it").to_vec())
+        let response = request.basic_auth(&self.access, Some(&self.secret)).body(body).send().await.expect("an answer");
+        (response.status().as_u16(), response.bytes().await.expect("all of it").to_vec())
     }
 
     async fn get(&self, cluster: &Cluster, node: usize, call: &str) -> (u16, Vec<u8>) {
@@ -44,15 +46,15 @@ impl Key {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_acts_at_every_node_and_within_its_bounds() {
+async fn access_key_works_at_every_node_within_its_scope() {
     let cluster = Cluster::start(3, 2).await;
     let bob = cluster.user("bob").await;
     for path in ["/in", "/in/deep", "/out"] {
         assert_eq!(cluster.post(&bob, 0, "/mkdir", &json!({"path": path})).await.0, 201);
     }
-    let everywhere = Key::make(&cluster, &bob, &json!({"name": "all", "permission": "write"})).await;
-    let bound = Key::make(&cluster, &bob, &json!({"name": "in", "permission": "write", "path": "/in"})).await;
-    let reader = Key::make(&cluster, &bob, &json!({"name": "look", "permission": "read"})).await;
+    let everywhere = KeyClient::create(&cluster, &bob, &json!({"name": "all", "permission": "write"})).await;
+    let bound = KeyClient::create(&cluster, &bob, &json!({"name": "in", "permission": "write", "path": "/in"})).await;
+    let reader = KeyClient::create(&cluster, &bob, &json!({"name": "look", "permission": "read"})).await;
     for node in 0..3 {
         assert_eq!(everywhere.put(&cluster, node, &format!("/out/{node}")).await, 201);
         assert_eq!(bound.put(&cluster, node, &format!("/in/deep/{node}")).await, 201);
@@ -65,8 +67,8 @@ async fn a_program_acts_at_every_node_and_within_its_bounds() {
 
         // Everything outside the key's directory is invisible.
         for call in ["/read?path=/out/0", "/stat?path=/out", "/list?path=/out"] {
-            let (status, answer) = bound.get(&cluster, node, call).await;
-            assert!([403, 404].contains(&status), "{call}: {status} {}", String::from_utf8_lossy(&answer));
+            let (status, response) = bound.get(&cluster, node, call).await;
+            assert!([403, 404].contains(&status), "{call}: {status} {}", String::from_utf8_lossy(&response));
         }
         let shown = String::from_utf8(bound.get(&cluster, node, "/all").await.1).expect("text");
         assert!(shown.contains("/in/deep/0") && !shown.contains("/out"), "{shown}");
@@ -94,20 +96,20 @@ async fn a_program_acts_at_every_node_and_within_its_bounds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_is_made_once_and_ends_at_every_node() {
+async fn key_creation_is_idempotent_and_revocation_reaches_every_node() {
     let cluster = Cluster::start(3, 1).await;
     let bob = cluster.user("bob").await;
-    let make = async |node: usize, name: &str| {
+    let create = async |node: usize, name: &str| {
         let request = cluster.http.post(format!("{}/keys", cluster.url(node))).bearer_auth(&bob.token);
         let request = request.header("Idempotency-Key", "k").json(&json!({"name": name, "permission": "write"}));
-        let answer = request.send().await.expect("an answer");
-        (answer.status().as_u16(), answer.json::<Value>().await.expect("JSON"))
+        let response = request.send().await.expect("an answer");
+        (response.status().as_u16(), response.json::<Value>().await.expect("JSON"))
     };
-    let (status, made) = make(0, "first").await;
-    assert_eq!(status, 201, "{made}");
-    assert_eq!(make(1, "first").await, (201, made.clone()), "the same request, the same key");
-    assert_eq!(make(2, "other").await.0, 422);
-    let key = Key::of(&made);
+    let (status, created) = create(0, "first").await;
+    assert_eq!(status, 201, "{created}");
+    assert_eq!(create(1, "first").await, (201, created.clone()), "the same request, the same key");
+    assert_eq!(create(2, "other").await.0, 422);
+    let key = KeyClient::from_json(&created);
     let listed = cluster.get_as(&bob, 2, "/keys").await.1;
     assert_eq!(listed["keys"].as_array().map(Vec::len), Some(1), "{listed}");
     assert!(!listed.to_string().contains(&key.secret), "nobody is shown the secret again");
@@ -115,7 +117,7 @@ async fn a_key_is_made_once_and_ends_at_every_node() {
     // The access key alone, the secret alone and a password are all rejected.
     let wrong = [(&*key.access, "0000"), (&*key.access, ""), ("bob", PASSWORD), ("0".repeat(32).leak(), &*key.secret)];
     for (access, secret) in wrong {
-        let wrong = Key { access: access.to_owned(), secret: secret.to_owned() };
+        let wrong = KeyClient { access: access.to_owned(), secret: secret.to_owned() };
         assert_eq!(wrong.get(&cluster, 0, "/all").await.0, 401, "{access}");
     }
 
@@ -139,7 +141,7 @@ async fn a_key_is_made_once_and_ends_at_every_node() {
     }
 
     // The keys of a disabled user are rejected.
-    let other = Key::make(&cluster, &bob, &json!({"name": "second", "permission": "write"})).await;
+    let other = KeyClient::create(&cluster, &bob, &json!({"name": "second", "permission": "write"})).await;
     out(&cluster, Some(&cluster.admin), &["users", "disable", "bob"], 0);
     for node in 0..3 {
         assert!([401, 403].contains(&other.put(&cluster, node, &format!("/c{node}")).await));
@@ -147,19 +149,19 @@ async fn a_key_is_made_once_and_ends_at_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_are_made_listed_and_revoked_by_hand() {
+async fn cli_creates_lists_and_revokes_keys() {
     let cluster = Cluster::start(1, 1).await;
     let bob = cluster.user("bob").await;
     cluster.post(&bob, 0, "/mkdir", &json!({"path": "/backup"})).await;
-    let said = out(&cluster, Some(&bob), &["key", "make", "nightly", "/backup", "--read-only", "--ttl", "90d"], 0);
-    let half = |of: &str| {
-        let line = said.lines().find_map(|line| line.strip_prefix(of)).unwrap_or_else(|| panic!("{of}: {said}"));
+    let output = out(&cluster, Some(&bob), &["key", "make", "nightly", "/backup", "--read-only", "--ttl", "90d"], 0);
+    let field = |of: &str| {
+        let line = output.lines().find_map(|line| line.strip_prefix(of)).unwrap_or_else(|| panic!("{of}: {output}"));
         line.trim().to_owned()
     };
-    let key = Key { access: half("access key:"), secret: half("secret key:") };
+    let key = KeyClient { access: field("access key:"), secret: field("secret key:") };
     assert_eq!(key.get(&cluster, 0, "/list?path=/backup").await.0, 200);
     let shown = out(&cluster, Some(&bob), &["key", "ls"], 0);
-    assert!(["nightly", "/backup", "read", &key.access].iter().all(|told| shown.contains(told)), "{shown}");
+    assert!(["nightly", "/backup", "read", &key.access].iter().all(|reported| shown.contains(reported)), "{shown}");
     out(&cluster, Some(&bob), &["key", "revoke", &key.access], 0);
     let again = out(&cluster, Some(&bob), &["key", "revoke", &key.access], 1);
     assert!(again.contains("no such access key"), "{again}");
@@ -171,11 +173,11 @@ async fn a_link_opens_one_file_or_folder_without_an_account() {
     let cluster = Cluster::start(3, 2).await;
     let bob = cluster.user("bob").await;
     for path in ["/trip/a%3Cb%3E.txt", "/trip/deep/c.txt", "/private"] {
-        assert_eq!(cluster.insist_put(&bob, 0, &format!("/write?path={path}"), b"bytes").await.0, 201);
+        assert_eq!(cluster.put_with_retry(&bob, 0, &format!("/write?path={path}"), b"bytes").await.0, 201);
     }
     let follow = async |node: usize, link: &str| {
-        let answer = cluster.http.get(format!("{}{link}", cluster.url(node))).send().await.expect("an answer");
-        (answer.status().as_u16(), answer.bytes().await.expect("all of it").to_vec())
+        let response = cluster.http.get(format!("{}{link}", cluster.url(node))).send().await.expect("an answer");
+        (response.status().as_u16(), response.bytes().await.expect("all of it").to_vec())
     };
     let by_hand = |arguments: &[&str]| {
         let url: reqwest::Url = out(&cluster, Some(&bob), arguments, 0).trim().parse().expect("a url");
@@ -199,12 +201,12 @@ async fn a_link_opens_one_file_or_folder_without_an_account() {
     }
 
     // A key with broader rights gets no link URL, and a URL constructed for it is rejected.
-    for asked in
+    for key_request in
         [json!({"name": "a", "permission": "write", "path": "/trip"}), json!({"name": "b", "permission": "read"})]
     {
-        let made = cluster.post(&bob, 0, "/keys", &asked).await.1;
-        assert!(made["link"].is_null(), "{made}");
-        let key = Key::of(&made);
+        let created = cluster.post(&bob, 0, "/keys", &key_request).await.1;
+        assert!(created["link"].is_null(), "{created}");
+        let key = KeyClient::from_json(&created);
         let access_key = ringmaster::domain::AccessKey::parse(&key.access).expect("one");
         let link = ringmaster::protocol::keys::link_of(access_key, &key.secret);
         assert_eq!(follow(0, &format!("/link/{link}")).await.0, 404);

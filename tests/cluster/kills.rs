@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::large::from_environment;
-use ringmaster_harness::dice::Dice;
+use ringmaster_harness::rng::TestRng;
 use ringmaster_harness::{Cluster, Setup, files_below, noise, until};
 
 const BLOCK: usize = 1 << 20;
@@ -42,7 +42,7 @@ async fn servers_are_killed_in_the_middle_of_uploads_and_downloads() {
     let mut cluster = Cluster::set_up(setup).await;
     let (status, policy) = cluster.post(&cluster.admin, 0, "/admin/policy", &json!({"receipt_ttl_ms": 60_000})).await;
     assert_eq!(status, 200, "{policy}");
-    let (mut dice, count) = (Dice::of_this_run("kills of file servers"), blocks());
+    let (mut dice, count) = (TestRng::for_this_run("kills of file servers"), blocks());
     let rounds = rounds();
     for round in 0..rounds {
         let node = dice.pick(3);
@@ -66,8 +66,8 @@ async fn servers_are_killed_in_the_middle_of_uploads_and_downloads() {
 async fn restart(cluster: &mut Cluster, server: usize) {
     cluster.servers[server].start();
     until("the server is admitted", async || {
-        let told = cluster.try_metrics(&cluster.servers[server]).await;
-        told.is_some_and(|text| !text.contains("\nringmaster_fileserver_epoch 0\n"))
+        let metrics = cluster.try_metrics(&cluster.servers[server]).await;
+        metrics.is_some_and(|text| !text.contains("\nringmaster_fileserver_epoch 0\n"))
     })
     .await;
     cluster.wait_for_servers(cluster.servers.len()).await;
@@ -76,7 +76,7 @@ async fn restart(cluster: &mut Cluster, server: usize) {
 /// Uploads a file, kills one of the two receiving servers midway, and restarts it afterwards.
 async fn upload(
     cluster: &mut Cluster,
-    dice: &mut Dice,
+    dice: &mut TestRng,
     (round, node): (usize, usize),
     count: usize,
 ) -> (Value, String) {
@@ -101,14 +101,14 @@ async fn upload(
     let request = request.bearer_auth(&cluster.admin.token).body(reqwest::Body::wrap_stream(body));
     let upload = tokio::spawn(request.send());
     halfway.recv().await.expect("the body has come so far");
-    let mut taking = Vec::new();
+    let mut receivers = Vec::new();
     until("two file servers take the bytes", async || {
         let takes = |at: &usize| !files_below(&cluster.servers[*at].data.join("tmp")).is_empty();
-        taking = (0..cluster.servers.len()).filter(takes).collect();
-        taking.len() >= 2 || upload.is_finished()
+        receivers = (0..cluster.servers.len()).filter(takes).collect();
+        receivers.len() >= 2 || upload.is_finished()
     })
     .await;
-    let victim = taking[dice.pick(taking.len())];
+    let victim = receivers[dice.pick(receivers.len())];
     // Kills during the transfer or during a pause, with equal probability.
     if dice.pick(2) == 0 {
         let _ = resume.send(true);
@@ -116,10 +116,10 @@ async fn upload(
     }
     cluster.servers[victim].kill();
     let _ = resume.send(true);
-    let answer = tokio::time::timeout(Duration::from_secs(120), upload).await.expect("in time").expect("no panic");
-    let answer = answer.expect("an answer");
-    let status = answer.status().as_u16();
-    let stat: Value = answer.json().await.expect("JSON");
+    let response = tokio::time::timeout(Duration::from_secs(120), upload).await.expect("in time").expect("no panic");
+    let response = response.expect("an answer");
+    let status = response.status().as_u16();
+    let stat: Value = response.json().await.expect("JSON");
     assert_eq!(status, 201, "round {round}, killed {victim} at block {moment} of {count}: {stat}");
     restart(cluster, victim).await;
     (stat, digest)
@@ -128,7 +128,7 @@ async fn upload(
 /// Downloads a file, kills its primary midway, and restarts it afterwards.
 async fn download(
     cluster: &mut Cluster,
-    dice: &mut Dice,
+    dice: &mut TestRng,
     (round, node): (usize, usize),
     stat: &Value,
     count: usize,
@@ -141,17 +141,17 @@ async fn download(
     let victim =
         cluster.servers.iter().position(|server| primary["url"] == server.url.as_str()).expect("it is one of ours");
     let call = format!("{}/read?path=/kills/{round}", cluster.url(node));
-    let answer = cluster.http.get(call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
-    assert_eq!(answer.status(), 200);
-    let (mut stream, mut hasher, mut given) = (answer.bytes_stream(), Sha256::new(), 0);
+    let response = cluster.http.get(call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
+    assert_eq!(response.status(), 200);
+    let (mut stream, mut hasher, mut received) = (response.bytes_stream(), Sha256::new(), 0);
     while let Some(piece) = stream.next().await {
-        let piece = piece.unwrap_or_else(|error| panic!("round {round}, at {given}, killed at {moment}: {error}"));
+        let piece = piece.unwrap_or_else(|error| panic!("round {round}, at {received}, killed at {moment}: {error}"));
         hasher.update(&piece);
-        given += piece.len();
-        if given > moment && cluster.servers[victim].is_started() {
+        received += piece.len();
+        if received > moment && cluster.servers[victim].is_started() {
             cluster.servers[victim].kill();
         }
     }
-    assert_eq!((given, hex::encode(hasher.finalize()).as_str()), (count * BLOCK, digest), "round {round}");
+    assert_eq!((received, hex::encode(hasher.finalize()).as_str()), (count * BLOCK, digest), "round {round}");
     restart(cluster, victim).await;
 }

@@ -12,13 +12,13 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::admin::out;
-use crate::backup::quick;
+use crate::backup::fast_setup;
 use crate::extents::small_extents;
 use ringmaster_harness::{Cluster, noise};
 
 const MIB: u64 = 1 << 20;
 /// Maximum peak memory of each process, in bytes.
-const MEMORY: u64 = 200 << 20;
+const MAX_MEMORY: u64 = 200 << 20;
 
 /// Reads a test size from the environment variable `name`.
 pub(crate) fn from_environment(name: &str, default: u64) -> u64 {
@@ -29,7 +29,7 @@ pub(crate) fn from_environment(name: &str, default: u64) -> u64 {
 const HUGE_MIB: u64 = 4096;
 
 /// Creates a file of `mib` distinct mebibytes and returns its digest.
-fn make(path: &Path, mib: u64) -> String {
+fn create_file(path: &Path, mib: u64) -> String {
     let filled = if mib < HUGE_MIB { MIB as usize } else { 64 << 10 };
     let mut base = noise(17, filled);
     base.resize(MIB as usize, 0);
@@ -68,11 +68,11 @@ fn put(cluster: &Cluster, local: &Path) -> Child {
 }
 
 /// The id and offset of the upload in progress, from the first node that reports one.
-async fn come(cluster: &Cluster) -> Option<(String, u64)> {
+async fn upload_progress(cluster: &Cluster) -> Option<(String, u64)> {
     for node in cluster.nodes.iter().filter(|node| node.is_started()) {
         let request = cluster.http.get(format!("{}/uploads", node.url)).bearer_auth(&cluster.admin.token);
-        let Ok(answer) = request.timeout(Duration::from_secs(5)).send().await else { continue };
-        let Ok(page) = answer.json::<serde_json::Value>().await else { continue };
+        let Ok(response) = request.timeout(Duration::from_secs(5)).send().await else { continue };
+        let Ok(page) = response.json::<serde_json::Value>().await else { continue };
         let upload = &page["uploads"][0];
         if let (Some(id), Some(offset)) = (upload["upload_id"].as_str(), upload["offset"].as_u64()) {
             return Some((id.to_owned(), offset));
@@ -82,15 +82,15 @@ async fn come(cluster: &Cluster) -> Option<(String, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_file_gets_through_whatever_dies() {
+async fn large_transfer_survives_server_leader_and_client_kills() {
     let mib = from_environment("RINGMASTER_TEST_LARGE_MIB", 160);
     let pause = Duration::from_millis(from_environment("RINGMASTER_TEST_ACCIDENT_MS", 2_500));
-    let mut cluster = Cluster::set_up(quick(3, 4)).await;
+    let mut cluster = Cluster::set_up(fast_setup(3, 4)).await;
     if mib < HUGE_MIB {
         small_extents(&cluster).await;
     }
     let local = cluster.dir.path().join("large");
-    let wanted = make(&local, mib);
+    let wanted = create_file(&local, mib);
     let size = mib * MIB;
 
     let (mut client, mut clients_killed, mut leaders_killed, mut servers_killed) = (put(&cluster, &local), 0, 0, 0);
@@ -104,7 +104,7 @@ async fn a_large_file_gets_through_whatever_dies() {
             assert!(status.success(), "{}", String::from_utf8_lossy(&output.stderr));
             break output;
         }
-        if let Some((id, offset)) = come(&cluster).await {
+        if let Some((id, offset)) = upload_progress(&cluster).await {
             assert_eq!(
                 *first_id.get_or_insert_with(|| id.clone()),
                 id,
@@ -183,18 +183,18 @@ async fn a_large_file_gets_through_whatever_dies() {
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         let peak = process.peak_memory();
         println!("{}: {} MiB at most", process.name, peak >> 20);
-        assert!(peak < MEMORY, "{} took {} MiB", process.name, peak >> 20);
+        assert!(peak < MAX_MEMORY, "{} took {} MiB", process.name, peak >> 20);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn uploads_are_listed_finished_and_given_up() {
-    let cluster = Cluster::set_up(quick(3, 2)).await;
+async fn uploads_are_listed_finished_and_aborted() {
+    let cluster = Cluster::set_up(fast_setup(3, 2)).await;
     let admin = &cluster.admin;
     let begin = async |path: &str| {
         let request = cluster.http.post(format!("{}/uploads?path={path}", cluster.url(1))).bearer_auth(&admin.token);
-        let answer = request.header("Tus-Resumable", "1.0.0").header("Upload-Length", "5").send().await;
-        let location = answer.expect("an answer").headers()["location"].to_str().expect("text").to_owned();
+        let response = request.header("Tus-Resumable", "1.0.0").header("Upload-Length", "5").send().await;
+        let location = response.expect("an answer").headers()["location"].to_str().expect("text").to_owned();
         location.rsplit('/').next().expect("an id").to_owned()
     };
     let (first, second) = (begin("/a/first").await, begin("/second").await);

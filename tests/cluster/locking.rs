@@ -13,7 +13,7 @@ async fn lock(cluster: &Cluster, user: &User, node: usize, body: Value) -> (u16,
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_locked_file_opens_to_its_token_alone() {
+async fn locked_file_requires_its_token() {
     let cluster = Cluster::start(3, 2).await;
     let admin = &cluster.admin;
     assert_eq!(cluster.put(admin, 0, "/write?path=/f", "one", &[]).await.0, 201);
@@ -23,11 +23,11 @@ async fn a_locked_file_opens_to_its_token_alone() {
 
     for node in 0..3 {
         for headers in [&[][..], &[("Lock-Token", "7.00ff")][..], &[("Lock-Token", "nonsense")][..]] {
-            let (status, answer) = cluster.put(admin, node, "/update?path=/f", "two", headers).await;
-            assert_eq!((status, answer["code"].as_str()), (423, Some("locked")), "{answer}");
+            let (status, response) = cluster.put(admin, node, "/update?path=/f", "two", headers).await;
+            assert_eq!((status, response["code"].as_str()), (423, Some("locked")), "{response}");
         }
-        let (status, answer) = cluster.post(admin, node, "/delete", &json!({"path": "/f"})).await;
-        assert_eq!((status, answer["code"].as_str()), (423, Some("locked")), "{answer}");
+        let (status, response) = cluster.post(admin, node, "/delete", &json!({"path": "/f"})).await;
+        assert_eq!((status, response["code"].as_str()), (423, Some("locked")), "{response}");
         assert_eq!(cluster.post(admin, node, "/move", &json!({"from": "/f", "to": "/g"})).await.0, 423);
         assert_eq!(lock(&cluster, admin, node, json!({"path": "/f"})).await.0, 423, "a second lock, by the holder too");
         assert_eq!(cluster.read(admin, node, "/f").await, Ok(b"one".to_vec()), "unchanged");
@@ -37,8 +37,8 @@ async fn a_locked_file_opens_to_its_token_alone() {
             (&json!(1), &json!("admin"), &held["fence"])
         );
     }
-    let (status, answer) = cluster.put(admin, 2, "/update?path=/f", "two", &[("Lock-Token", &token)]).await;
-    assert_eq!((status, &answer["version"]), (200, &json!(2)), "{answer}");
+    let (status, response) = cluster.put(admin, 2, "/update?path=/f", "two", &[("Lock-Token", &token)]).await;
+    assert_eq!((status, &response["version"]), (200, &json!(2)), "{response}");
 
     let locks = cluster.get(0, "/locks").await.1;
     assert_eq!((&locks["locks"][0]["path"], locks["locks"][0].get("lock_token")), (&json!("/f"), None), "{locks}");
@@ -52,7 +52,7 @@ async fn a_locked_file_opens_to_its_token_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_token_of_an_expired_lock_is_refused_once_somebody_else_has_locked() {
+async fn expired_lock_token_is_rejected_after_another_lock() {
     let cluster = Cluster::start(3, 2).await;
     let (admin, bert) = (&cluster.admin, cluster.user("bert").await);
     assert_eq!(cluster.put(admin, 0, "/write?path=/f", "one", &[]).await.0, 201);
@@ -74,8 +74,8 @@ async fn the_token_of_an_expired_lock_is_refused_once_somebody_else_has_locked()
     assert!(new["fence"].as_u64() > old["fence"].as_u64(), "fences only grow");
 
     let late = [("Lock-Token", old_token.as_str())];
-    let (status, answer) = cluster.put(admin, 2, "/update?path=/f", "late", &late).await;
-    assert_eq!((status, answer["code"].as_str()), (423, Some("locked")), "{answer}");
+    let (status, response) = cluster.put(admin, 2, "/update?path=/f", "late", &late).await;
+    assert_eq!((status, response["code"].as_str()), (423, Some("locked")), "{response}");
     assert_eq!(cluster.post(admin, 2, "/renew", &json!({"lock_token": old_token})).await.0, 423);
     // The old token stays invalid after the second unlock, because its fence is lower than the file's latest.
     assert_eq!(cluster.post(&bert, 0, "/unlock", &json!({"lock_token": new["lock_token"]})).await.0, 204);
@@ -110,7 +110,7 @@ async fn of_two_updates_with_one_etag_one_wins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lock_service_asks_what_a_user_may_do() {
+async fn lock_service_can_query_user_permissions() {
     let cluster = Cluster::start(3, 2).await;
     let bert = cluster.user("bert").await;
     let (_, stat) = cluster.put(&cluster.admin, 0, "/write?path=/f", "one", &[]).await;
@@ -140,7 +140,7 @@ async fn the_lock_service_asks_what_a_user_may_do() {
 /// Hundreds of idempotency records expire in the same second as the lock, and must not delay it.
 /// `src/domain/plan/expiry.rs` checks this for a million.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_ends_within_a_second_of_its_time_while_much_else_ends() {
+async fn lock_expires_within_a_second_despite_mass_expiry() {
     const TTL: Duration = Duration::from_secs(4);
     let cluster = Cluster::start(1, 2).await;
     let admin = &cluster.admin;
@@ -154,7 +154,7 @@ async fn a_lock_ends_within_a_second_of_its_time_while_much_else_ends() {
     while locked.elapsed() < TTL - Duration::from_millis(1200) {
         let directories: Vec<_> = (made..made + 32).map(|number| json!({"path": format!("/d{number}")})).collect();
         // Uses client keys, because the policy's lifetime applies only to those.
-        let calls = directories.iter().map(|body| cluster.insist(admin, 0, "/mkdir", body));
+        let calls = directories.iter().map(|body| cluster.post_with_retry(admin, 0, "/mkdir", body));
         futures_util::future::join_all(calls).await.iter().for_each(|(status, _)| assert_eq!(*status, 201));
         made += 32;
     }

@@ -8,19 +8,19 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::backup::{back_up, cli, login, quick, read_all, restore, run, text, unused, verify, write};
+use crate::backup::{back_up, cli, empty_cluster, fast_setup, login, read_all, restore, run, text, verify, write};
 use ringmaster::trust::Identity;
 
 use ringmaster_harness::{Cluster, PASSWORD, Process, files_below, noise, trailer, until, write_secret};
 
 /// The blob file with this content in a data directory.
-fn blob_of(dir: &Path, bytes: &[u8]) -> PathBuf {
+fn find_blob(dir: &Path, bytes: &[u8]) -> PathBuf {
     let of_file = |path: &PathBuf| fs::read(path).is_ok_and(|file| trailer::blob_in(&file) == Some(bytes));
     files_below(&dir.join("blobs")).into_iter().find(of_file).expect("it has a copy")
 }
 
 /// Runs the CLI without `--json`. Returns the exit code, standard output and standard error.
-async fn words(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String, String) {
+async fn cli_text(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     command
         .args(args)
@@ -33,8 +33,8 @@ async fn words(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String, String
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
-    let old = Cluster::set_up(quick(1, 2)).await;
+async fn resumed_restore_needs_only_the_missing_blobs() {
+    let old = Cluster::set_up(fast_setup(1, 2)).await;
     let bob = old.user("bob").await;
     // Blobs are sent in an unpredictable order, so each file has a unique size that identifies its blob.
     let size = |at: usize| (1 << 20) + at;
@@ -47,7 +47,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
     back_up(&old, &dir).await;
 
     // The restore checks the cluster before it reads the backup.
-    let new = unused(1, 2).await;
+    let new = empty_cluster(1, 2).await;
     let config = text(&new.nodes[0].config).to_owned();
     let nowhere = "http://127.0.0.1:1";
     let secret = new.dir.path().join("cluster.secret");
@@ -77,22 +77,22 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
     let name = |blob: &Path| blob.file_name().and_then(|name| name.to_str()).expect("a name").to_owned();
     let names: Vec<String> = blobs.iter().map(|blob| name(blob)).collect();
     let operator = new.member(Identity::Operator);
-    let ask = async || {
+    let query_missing = async || {
         let url = format!("{}/restore/missing", new.member_url(0));
-        let asked = json!({"content_ids": names});
-        let answer = operator.post(url).json(&asked).send().await.expect("an answer");
-        let missing: Value = answer.json().await.expect("JSON");
+        let request = json!({"content_ids": names});
+        let response = operator.post(url).json(&request).send().await.expect("an answer");
+        let missing: Value = response.json().await.expect("JSON");
         missing["content_ids"].as_array().expect("a list").clone()
     };
-    until("some files have come", async || ask().await.len() < names.len() - 2).await;
+    until("some files have come", async || query_missing().await.len() < names.len() - 2).await;
     child.kill().expect("it is killed");
     child.wait().expect("it ends");
-    let answer = operator.get(format!("{}/restore", new.member_url(0))).send().await;
-    let status: Value = answer.expect("an answer").json().await.expect("JSON");
+    let response = operator.get(format!("{}/restore", new.member_url(0))).send().await;
+    let status: Value = response.expect("an answer").json().await.expect("JSON");
     assert_eq!(status["state"], "restoring", "it broke off: {status}");
 
     // Blobs already restored are no longer needed. A file whose blob is missing is omitted, with its grant.
-    let missing = ask().await;
+    let missing = query_missing().await;
     let path_of = |blob: &Path| format!("admin:/{} ", fs::metadata(blob).expect("it is there").len() - (1 << 20));
     let (lacking, come): (Vec<_>, Vec<_>) = blobs.iter().partition(|blob| missing.contains(&json!(name(blob))));
     let (sent, last) = (come[0], lacking[0]);
@@ -129,7 +129,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_file_that_is_lost_is_counted_and_named() {
-    let mut cluster = Cluster::set_up(quick(1, 2)).await;
+    let mut cluster = Cluster::set_up(fast_setup(1, 2)).await;
     for at in 0..105 {
         write(&cluster, &format!("/docs/{at}"), noise(at, 500)).await;
     }
@@ -142,10 +142,10 @@ async fn every_file_that_is_lost_is_counted_and_named() {
     assert!(report.code == Some(1) && report.err.contains("105 errors"), "{}", report.err);
     let faults = report.out["backups"][0]["faults"].as_array().expect("a list").clone();
     assert_eq!((faults.len(), faults[104]["path"].as_str()), (105, Some("admin:/docs/104")));
-    let (_, told, _) = words(&cluster, &["verify", text(&dir)]).await;
-    assert!(told.contains("admin:/docs/99 ") && told.contains("… and 5 more"), "{told}");
+    let (_, stderr, _) = cli_text(&cluster, &["verify", text(&dir)]).await;
+    assert!(stderr.contains("admin:/docs/99 ") && stderr.contains("… and 5 more"), "{stderr}");
 
-    let poor = unused(1, 2).await;
+    let poor = empty_cluster(1, 2).await;
     let args = ["restore", text(&dir), "--without-damaged", "--config", text(&poor.nodes[0].config)];
     let restored = run("http://127.0.0.1:1", "none", &args).await;
     assert_eq!((restored.code, &restored.out["left_out"]), (Some(0), &json!(105)), "{} {}", restored.out, restored.err);
@@ -174,10 +174,10 @@ async fn every_file_that_is_lost_is_counted_and_named() {
         assert!(partly.err.contains("missing: admin:/new/") && partly.err.contains("… and 5 more"), "{}", partly.err);
         assert_eq!((&partly.out["swept"]["indexes"], indexes()), (&json!(swept), 2), "{}", partly.out);
     }
-    let (code, told, _) = words(&cluster, &args).await;
+    let (code, stderr, _) = cli_text(&cluster, &args).await;
     assert!(
-        code == Some(0) && told.contains("missing:   105 files") && told.contains("1 of them incomplete"),
-        "{told}"
+        code == Some(0) && stderr.contains("missing:   105 files") && stderr.contains("1 of them incomplete"),
+        "{stderr}"
     );
     cluster.servers.iter_mut().for_each(Process::start);
     cluster.wait_for_servers(2).await;
@@ -188,21 +188,21 @@ async fn every_file_that_is_lost_is_counted_and_named() {
 
 /// Overwrites a copy with one chunk of other content and matching checksums, which a file server cannot detect.
 fn forge(data: &Path, bytes: &[u8]) {
-    let record = *fs::read(data).expect("it is there").last_chunk::<{ trailer::RECORD }>().expect("a record");
+    let record = *fs::read(data).expect("it is there").last_chunk::<{ trailer::RECORD_LEN }>().expect("a record");
     let (copy_id, entry) = (&record[28..44], crc32c::crc32c(bytes).to_be_bytes());
     let page = crc32c::crc32c(&[copy_id, &0_u64.to_be_bytes(), &entry].concat()).to_be_bytes();
     fs::write(data, [bytes, &entry, &page, &record].concat()).expect("it is written");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_file_of_other_bytes_keeps_no_other_out_of_a_backup() {
-    let cluster = Cluster::set_up(quick(1, 2).without_packs()).await;
+async fn one_corrupt_file_does_not_block_a_backup() {
+    let cluster = Cluster::set_up(fast_setup(1, 2).without_packs()).await;
     let right = noise(1, 5_000);
     for (path, bytes) in [("/a", noise(2, 4_000)), ("/forged", right.clone()), ("/z", noise(3, 6_000))] {
         write(&cluster, path, bytes).await;
     }
     for server in &cluster.servers {
-        forge(&blob_of(&server.data, &right), &noise(4, 5_000));
+        forge(&find_blob(&server.data, &right), &noise(4, 5_000));
     }
     let dir = cluster.dir.path().join("backup");
     let refused = cli(&cluster, &["backup", text(&dir)]).await;
@@ -221,7 +221,7 @@ async fn one_file_of_other_bytes_keeps_no_other_out_of_a_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_backup_lets_the_cluster_delete_again() {
-    let mut cluster = Cluster::set_up(quick(1, 2)).await;
+    let mut cluster = Cluster::set_up(fast_setup(1, 2)).await;
     write(&cluster, "/a", noise(1, 10_000)).await;
     cluster.servers.iter_mut().for_each(Process::kill);
     let dir = cluster.dir.path().join("backup");
@@ -242,8 +242,8 @@ async fn an_interrupted_backup_lets_the_cluster_delete_again() {
     until("the bytes are gone", async || cluster.blobs_on_disks().is_empty()).await;
 
     // `login` warns that `RINGMASTER_TOKEN` takes precedence.
-    let (code, _, told) = words(&cluster, &["login", "admin", "--password", PASSWORD]).await;
-    assert!(code == Some(0) && told.contains("unset it"), "{told}");
-    let (code, _, told) = words(&cluster, &["logout"]).await;
-    assert!(code == Some(0) && told.contains("RINGMASTER_TOKEN"), "{told}");
+    let (code, _, stderr) = cli_text(&cluster, &["login", "admin", "--password", PASSWORD]).await;
+    assert!(code == Some(0) && stderr.contains("unset it"), "{stderr}");
+    let (code, _, stderr) = cli_text(&cluster, &["logout"]).await;
+    assert!(code == Some(0) && stderr.contains("RINGMASTER_TOKEN"), "{stderr}");
 }

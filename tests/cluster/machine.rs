@@ -1,5 +1,5 @@
-//! What the command line does with the machine that it runs on: devices, pipes, sockets, links, hard links, sparse files,
-//! files that change or have no size, full disks, foreign modes and owners. `tests/structure/features.txt` ties
+//! What the command line does with the machine that it runs on: devices, pipes, sockets, links, hard links, sparse
+//! files, files that change or have no size, full disks, foreign modes and owners. `tests/structure/features.txt` ties
 //! these tests to the table in `docs/use/cli.md`.
 
 mod cat;
@@ -21,28 +21,28 @@ use ringmaster_harness::{Cluster, DEADLINE};
 use ringmaster_testkit::skip::skip;
 
 /// A cluster and a temporary working directory for the CLI.
-struct Desk {
+struct Workstation {
     cluster: Cluster,
     dir: TempDir,
 }
 
-struct Ended {
+struct CommandOutput {
     code: Option<i32>,
     out: Vec<u8>,
     err: String,
 }
 
-impl Ended {
+impl CommandOutput {
     #[track_caller]
-    fn is(&self, code: i32, said: &[&str]) {
+    fn assert_exit(&self, code: i32, messages: &[&str]) {
         assert_eq!(self.code, Some(code), "{}", self.err);
-        for said in said {
-            assert!(self.err.contains(said), "{said:?} is not in {}", self.err);
+        for messages in messages {
+            assert!(self.err.contains(messages), "{messages:?} is not in {}", self.err);
         }
     }
 }
 
-impl Desk {
+impl Workstation {
     async fn new() -> Self {
         let cluster = Cluster::start(1, 2).await;
         let dir = TempDir::new().expect("a directory");
@@ -71,7 +71,7 @@ impl Desk {
     }
 
     fn pipe(&self, name: &str) -> PathBuf {
-        ran(Command::new("mkfifo").arg(self.at(name))).expect("a pipe is made");
+        try_run(Command::new("mkfifo").arg(self.at(name))).expect("a pipe is made");
         self.at(name)
     }
 
@@ -79,9 +79,9 @@ impl Desk {
     /// that fails.
     fn device(&self, name: &str, minor: &str) -> Option<PathBuf> {
         let path = self.at(name);
-        let made = ran(Command::new("mknod").args(["-m", "640"]).arg(&path).args(["c", "1", minor]));
+        let created = try_run(Command::new("mknod").args(["-m", "640"]).arg(&path).args(["c", "1", minor]));
         // Some file systems allow creating device nodes but not opening them.
-        let usable = made.and_then(|()| File::options().write(true).open(&path).map_err(|error| error.to_string()));
+        let usable = created.and_then(|()| File::options().write(true).open(&path).map_err(|error| error.to_string()));
         usable.map_err(|why| skip("a device of its own (root)", &why)).ok().map(|_| path)
     }
 
@@ -89,8 +89,8 @@ impl Desk {
     async fn store(&self, path: &str, bytes: impl Into<Vec<u8>>) {
         let bytes = bytes.into();
         let call = format!("/write?path={path}");
-        let (status, said) = self.cluster.insist_put(&self.cluster.admin, 0, &call, &bytes).await;
-        assert_eq!(status, 201, "{said}");
+        let (status, reply) = self.cluster.put_with_retry(&self.cluster.admin, 0, &call, &bytes).await;
+        assert_eq!(status, 201, "{reply}");
     }
 
     async fn stored(&self, path: &str) -> Vec<u8> {
@@ -123,43 +123,43 @@ impl Desk {
         command
     }
 
-    async fn run(&self, arguments: &[&str]) -> Ended {
+    async fn run(&self, arguments: &[&str]) -> CommandOutput {
         finish(self.ringmaster(arguments)).await
     }
 
     /// Runs a shell script in which `"$R"` is the program.
-    async fn sh(&self, script: &str) -> Ended {
+    async fn sh(&self, script: &str) -> CommandOutput {
         let mut command = self.command("sh");
         command.args(["-c", script]).env("R", env!("CARGO_BIN_EXE_ringmaster"));
         finish(command).await
     }
 
     /// Like `sh`, with a tmpfs of `kibibytes` at `small`. Skips the test and returns `None` if it cannot be mounted.
-    async fn on_a_small_disk(&self, kibibytes: u32, script: &str) -> Option<Ended> {
+    async fn on_a_small_disk(&self, kibibytes: u32, script: &str) -> Option<CommandOutput> {
         fs::create_dir_all(self.at("small")).expect("made");
         let mount = format!("mount -t tmpfs -o size={kibibytes}k tmpfs small");
-        self.among_own_mounts("a small disk (root, or namespaces of users)", &mount, script).await
+        self.in_mount_namespace("a small disk (root, or namespaces of users)", &mount, script).await
     }
 
     /// Runs `prepare` and then `script` in a private mount namespace. Skips the test and returns `None` if the setup
     /// fails.
-    async fn among_own_mounts(&self, what: &str, prepare: &str, script: &str) -> Option<Ended> {
+    async fn in_mount_namespace(&self, what: &str, prepare: &str, script: &str) -> Option<CommandOutput> {
         const UNMOUNTABLE: i32 = 99;
         let space = if is_root() { "-m" } else { "-rm" };
         let script = format!("{{ {prepare}; }} || exit {UNMOUNTABLE}\n{script}");
         let mut command = self.command("unshare");
         command.args([space, "sh", "-c", &script]).env("R", env!("CARGO_BIN_EXE_ringmaster"));
-        let ended = finish(command).await;
-        if ended.code == Some(UNMOUNTABLE) || ended.err.starts_with("unshare:") {
-            skip(what, &ended.err);
+        let result = finish(command).await;
+        if result.code == Some(UNMOUNTABLE) || result.err.starts_with("unshare:") {
+            skip(what, &result.err);
             return None;
         }
-        Some(ended)
+        Some(result)
     }
 
     /// Asserts that no partial download or temporary file remains.
     #[track_caller]
-    fn is_tidy(&self) {
+    fn assert_no_temp_files(&self) {
         for folder in [self.dir.path().to_owned(), self.at("tmp")] {
             let names: Vec<_> =
                 fs::read_dir(folder).expect("a directory").map(|entry| entry.expect("an entry").file_name()).collect();
@@ -171,7 +171,7 @@ impl Desk {
 }
 
 /// Runs a command to completion. Kills it and panics if it hangs.
-async fn finish(mut command: Command) -> Ended {
+async fn finish(mut command: Command) -> CommandOutput {
     let child = command.spawn().expect("it starts");
     let id = child.id();
     let waiting = tokio::task::spawn_blocking(move || child.wait_with_output());
@@ -180,10 +180,10 @@ async fn finish(mut command: Command) -> Ended {
         panic!("it hangs: {command:?}");
     };
     let Output { status, stdout, stderr } = output.expect("no panic").expect("it ends");
-    Ended { code: status.code(), out: stdout, err: String::from_utf8_lossy(&stderr).into_owned() }
+    CommandOutput { code: status.code(), out: stdout, err: String::from_utf8_lossy(&stderr).into_owned() }
 }
 
-fn ran(command: &mut Command) -> Result<(), String> {
+fn try_run(command: &mut Command) -> Result<(), String> {
     let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
     if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::backup::{back_up, cli, quick, restore};
+use crate::backup::{back_up, cli, fast_setup, restore};
 use ringmaster_harness::{Cluster, Setup, until};
 
 const FILES: u64 = 12;
@@ -10,7 +10,7 @@ const FILES: u64 = 12;
 async fn write_files(cluster: &Cluster) {
     for number in 0..FILES {
         let call = format!("/write?path=/{number}");
-        assert_eq!(cluster.insist_put(&cluster.admin, 0, &call, format!("{number:10}").as_bytes()).await.0, 201);
+        assert_eq!(cluster.put_with_retry(&cluster.admin, 0, &call, format!("{number:10}").as_bytes()).await.0, 201);
     }
 }
 
@@ -40,17 +40,17 @@ async fn files_on_dead_servers_are_unavailable_until_the_servers_return() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restored_files_get_the_copies_that_the_restored_policy_requires() {
-    let old = Cluster::set_up(quick(1, 2)).await;
+    let old = Cluster::set_up(fast_setup(1, 2)).await;
     write_files(&old).await;
     let backup = old.dir.path().join("backup");
     back_up(&old, &backup).await;
 
-    let mut new = Cluster::prepare(&quick(1, 2).with("RINGMASTER__REPLICATION__COPIES", 1));
+    let mut new = Cluster::prepare(&fast_setup(1, 2).with("RINGMASTER__REPLICATION__COPIES", 1));
     new.start_all();
     new.wait_ready().await;
     let restored = restore(&backup, &new).await;
     assert_eq!(restored.code, Some(0), "{}", restored.err);
     new.admin = new.log_in("admin").await;
     until("the cluster is healthy", async || new.get(0, "/health").await.1["level"] == "healthy").await;
-    assert_eq!(new.first_lack(&new.admin, 2).await, None);
+    assert_eq!(new.replication_problem(&new.admin, 2).await, None);
 }

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::absence::expect_nothing_moved;
-use crate::repair::{brisk, expect_files, fill};
+use crate::repair::{expect_files, fast_repair, fill};
 use ringmaster_harness::{Cluster, files_below, noise, trailer, until};
 
-const SMALL: usize = 60;
+const SMALL_FILES: usize = 60;
 const LARGE_BYTES: usize = 300_000;
 
 /// The sorted files of all copies, without the server's disk probe file.
@@ -25,7 +25,7 @@ fn shards(blobs: &Path) -> BTreeSet<PathBuf> {
 }
 
 /// Format 1 has `blobs/ab/cd/`, sidecars and no packs.
-fn make_old(data: &Path) {
+fn convert_to_format_1(data: &Path) {
     for file in copies(&data.join("blobs")) {
         let name = file.file_name().and_then(|name| name.to_str()).expect("an id");
         let leaf = data.join("old").join(&name[..2]).join(&name[2..4]);
@@ -42,9 +42,9 @@ fn make_old(data: &Path) {
 
 /// With only one server, every read returns migrated data.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
-    let mut cluster = Cluster::set_up(brisk(1, 1).without_packs()).await;
-    fill(&cluster, "f", SMALL).await;
+async fn migration_survives_repeated_interruptions() {
+    let mut cluster = Cluster::set_up(fast_repair(1, 1).without_packs()).await;
+    fill(&cluster, "f", SMALL_FILES).await;
     // Small blobs may share a shard, while large ones are spread randomly.
     let (blobs, mut large) = (cluster.servers[0].data.join("blobs"), 0);
     while large == 0 || shards(&blobs).len() < 2 {
@@ -54,7 +54,7 @@ async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     }
     let server = &mut cluster.servers[0];
     server.kill();
-    make_old(&server.data);
+    convert_to_format_1(&server.data);
     server.change_identity("format", 1);
     server.set_environment("RINGMASTER__STORE__PACK_BELOW", "128KiB".to_owned());
 
@@ -68,7 +68,7 @@ async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     assert!(!files[0].exists() && files[files.len() - 1].exists());
     fs::remove_file(obstacle).expect("removed");
 
-    for left in [files.len() - 2, SMALL] {
+    for left in [files.len() - 2, SMALL_FILES] {
         server.start();
         until("more is packed", async || copies(&blobs).len() <= left).await;
         server.kill();
@@ -76,7 +76,7 @@ async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     server.start();
     until("only large copies have files", async || copies(&blobs).len() == large).await;
     until("it serves", async || cluster.read(&cluster.admin, 0, "/large0").await == Ok(noise(1, LARGE_BYTES))).await;
-    expect_files(&cluster, "f", SMALL).await;
-    cluster.wait_whole(&cluster.admin, 1).await;
+    expect_files(&cluster, "f", SMALL_FILES).await;
+    cluster.wait_fully_replicated(&cluster.admin, 1).await;
     expect_nothing_moved(&cluster).await;
 }

@@ -12,12 +12,12 @@ fn mode(path: &Path) -> u32 {
     fs::metadata(path).expect("it is there").permissions().mode() & 0o777
 }
 
-fn open_up(path: &Path, mode: u32) {
+fn set_mode(path: &Path, mode: u32) {
     fs::set_permissions(path, Permissions::from_mode(mode)).expect("set");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_else_on_the_machine_reads_what_is_stored() {
+async fn stored_data_is_private_to_its_owner() {
     let mut cluster = Cluster::start(1, 1).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", noise(1, 50_000), &[]).await.0, 201);
     for process in cluster.nodes.iter().chain(&cluster.servers) {
@@ -36,13 +36,13 @@ async fn nobody_else_on_the_machine_reads_what_is_stored() {
     // A restart tightens permissions left by an earlier release.
     cluster.kill_all();
     for process in cluster.nodes.iter().chain(&cluster.servers) {
-        open_up(&process.data, 0o755);
+        set_mode(&process.data, 0o755);
     }
     cluster.start_all();
     cluster.wait_ready().await;
     cluster.wait_for_servers(1).await;
     // The test's own folder is private too, so open it first.
-    open_up(cluster.dir.path(), 0o755);
+    set_mode(cluster.dir.path(), 0o755);
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         assert_eq!(mode(&process.data), 0o700, "{}", process.data.display());
         let file = files_below(&process.data).into_iter().next().expect("it stores something");
@@ -59,7 +59,7 @@ async fn nobody_else_on_the_machine_reads_what_is_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_that_others_may_read_is_refused_with_the_command_that_mends_it() {
+async fn readable_secret_file_is_rejected_with_a_fix() {
     let cluster = Cluster::prepare(&Setup::new(1, 1));
     let secret = cluster.dir.path().join("cluster.secret");
     for (process, verb) in [(&cluster.nodes[0], "directory"), (&cluster.servers[0], "fileserver")] {
@@ -69,15 +69,15 @@ async fn a_secret_that_others_may_read_is_refused_with_the_command_that_mends_it
             continue;
         }
         for open in [0o644, 0o640, 0o604, 0o620] {
-            open_up(&secret, open);
+            set_mode(&secret, open);
             let mut command = Command::new("timeout");
             command.args(["-s", "KILL", "30", env!("CARGO_BIN_EXE_ringmaster"), verb, "--config"]).arg(&process.config);
             let ended = command.output().expect("it runs");
-            let said = String::from_utf8_lossy(&ended.stderr);
-            assert!(ended.status.code().is_some_and(|code| code != 0 && code != 137), "{open:o}: {said}");
-            assert!(said.contains(&format!("`chmod 600 {}`", secret.display())), "{open:o}: {said}");
+            let output = String::from_utf8_lossy(&ended.stderr);
+            assert!(ended.status.code().is_some_and(|code| code != 0 && code != 137), "{open:o}: {output}");
+            assert!(output.contains(&format!("`chmod 600 {}`", secret.display())), "{open:o}: {output}");
             assert!(!process.data.exists(), "nothing is touched before");
         }
     }
-    open_up(&secret, 0o400);
+    set_mode(&secret, 0o400);
 }

@@ -16,18 +16,18 @@ use ringmaster_harness::{Cluster, METRICS_TOKEN, Process, Setup, until, write_se
 async fn get(cluster: &Cluster, url: &str, token: Option<&str>) -> (StatusCode, String) {
     let request = cluster.http.get(url);
     let request = token.into_iter().fold(request, |request, token| request.bearer_auth(token));
-    let answer = request.send().await.expect("an answer");
-    (answer.status(), answer.text().await.expect("text"))
+    let response = request.send().await.expect("an answer");
+    (response.status(), response.text().await.expect("text"))
 }
 
-fn all(cluster: &Cluster) -> impl Iterator<Item = &Process> {
+fn processes(cluster: &Cluster) -> impl Iterator<Item = &Process> {
     cluster.nodes.iter().chain(&cluster.servers)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn metrics_are_told_on_their_own_listener_and_on_no_other() {
+async fn metrics_are_served_only_on_their_own_listener() {
     let cluster = Cluster::start(1, 1).await;
-    for process in all(&cluster) {
+    for process in processes(&cluster) {
         let at = process.metrics();
         assert_eq!(
             get(&cluster, &format!("{at}/healthz"), None).await,
@@ -47,8 +47,8 @@ async fn metrics_are_told_on_their_own_listener_and_on_no_other() {
     ];
     for (client, url) in ports {
         for call in ["/metrics", "/metrics/", "/metrics?x=1"] {
-            let answer = client.get(format!("{url}{call}")).send().await.expect("an answer");
-            let (status, text) = (answer.status(), answer.text().await.expect("text"));
+            let response = client.get(format!("{url}{call}")).send().await.expect("an answer");
+            let (status, text) = (response.status(), response.text().await.expect("text"));
             assert!(status == StatusCode::NOT_FOUND && !text.contains("ringmaster_"), "{url}: {text}");
         }
     }
@@ -57,15 +57,15 @@ async fn metrics_are_told_on_their_own_listener_and_on_no_other() {
 }
 
 /// Metrics that are exported only with a certificate or an unwritable disk.
-const AT_TIMES: [&str; 3] =
+const CONDITIONAL_METRICS: [&str; 3] =
     ["ringmaster_fileserver_cannot_write", "ringmaster_tls_certificate_days", "ringmaster_tls_certificate_refused"];
 
 /// An alert on a missing metric would never fire, and an alert that recommends no action is useless.
 #[tokio::test(flavor = "multi_thread")]
-async fn alerts_and_the_dashboard_go_by_what_is_told() {
+async fn alerts_and_dashboard_use_exported_metrics() {
     let cluster = Cluster::start(1, 1).await;
-    let mut told = BTreeSet::from(AT_TIMES.map(str::to_owned));
-    for process in all(&cluster) {
+    let mut exported = BTreeSet::from(CONDITIONAL_METRICS.map(str::to_owned));
+    for process in processes(&cluster) {
         let (_, text) = get(&cluster, &format!("{}/metrics", process.metrics()), None).await;
         for line in text.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
             let (name, kind) = line.split_once(' ').expect("a name and its kind");
@@ -74,7 +74,7 @@ async fn alerts_and_the_dashboard_go_by_what_is_told() {
                 "histogram" => &["_bucket", "_sum", "_count"],
                 _ => &[""],
             };
-            told.extend(endings.iter().map(|ending| format!("{name}{ending}")));
+            exported.extend(endings.iter().map(|ending| format!("{name}{ending}")));
         }
     }
     let read = |path: &str| fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).expect("it is there");
@@ -82,7 +82,7 @@ async fn alerts_and_the_dashboard_go_by_what_is_told() {
     for text in [&alerts, &read("cluster/monitoring/dashboard.json")] {
         let words = text.split(|letter: char| letter != '_' && !letter.is_ascii_alphanumeric());
         for name in words.filter(|word| word.starts_with("ringmaster_")) {
-            assert!(told.contains(name), "nobody tells {name}");
+            assert!(exported.contains(name), "nobody tells {name}");
         }
     }
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
@@ -94,7 +94,7 @@ async fn alerts_and_the_dashboard_go_by_what_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_no_token_reads_no_metrics_where_there_is_one() {
+async fn metrics_require_the_token_if_configured() {
     let mut cluster = Cluster::prepare(&Setup::new(1, 1));
     let token = cluster.dir.path().join("metrics.token");
     write_secret(&token, METRICS_TOKEN);
@@ -106,7 +106,7 @@ async fn who_has_no_token_reads_no_metrics_where_there_is_one() {
     }
     cluster.start_all();
     cluster.wait_ready().await;
-    for process in all(&cluster) {
+    for process in processes(&cluster) {
         let at = process.metrics();
         let url = format!("{at}/metrics");
         until("it is there", async || cluster.http.get(&at).send().await.is_ok()).await;
@@ -128,7 +128,7 @@ async fn who_has_no_token_reads_no_metrics_where_there_is_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_start_that_would_show_them_to_everybody_is_refused_with_what_to_do() {
+async fn refuses_to_start_with_unprotected_public_metrics() {
     let cluster = Cluster::prepare(&Setup::new(1, 1));
     let token = cluster.dir.path().join("metrics.token");
     for (process, verb) in [(&cluster.nodes[0], "directory"), (&cluster.servers[0], "fileserver")] {
@@ -143,16 +143,16 @@ async fn a_start_that_would_show_them_to_everybody_is_refused_with_what_to_do() 
             String::from_utf8_lossy(&ended.stderr).into_owned()
         };
         let port = process.ports.last().expect("a port").address().replace("127.0.0.1", "0.0.0.0");
-        let said = refused(&[("metrics.listen", &port)]);
-        assert!(said.contains("set `metrics.token_file`") && said.contains("127.0.0.1:"), "{said}");
+        let output = refused(&[("metrics.listen", &port)]);
+        assert!(output.contains("set `metrics.token_file`") && output.contains("127.0.0.1:"), "{output}");
         let file = token.display().to_string();
         let with_token = [("metrics.listen", port.as_str()), ("metrics.token_file", file.as_str())];
-        let said = refused(&with_token);
-        assert!(said.contains("openssl rand -hex 32"), "there is no such file: {said}");
+        let output = refused(&with_token);
+        assert!(output.contains("openssl rand -hex 32"), "there is no such file: {output}");
         write_secret(&token, METRICS_TOKEN);
         std::fs::set_permissions(&token, Permissions::from_mode(0o644)).expect("set");
-        let said = refused(&with_token);
-        assert!(said.contains(&format!("chmod 600 {file}")), "{said}");
+        let output = refused(&with_token);
+        assert!(output.contains(&format!("chmod 600 {file}")), "{output}");
         assert!(!process.data.exists(), "nothing is touched before");
         std::fs::remove_file(&token).expect("gone");
     }

@@ -8,26 +8,26 @@ use serde_json::json;
 
 use ringmaster_harness::{Cluster, User, noise};
 
-const AWAY: &str = "https://elsewhere.example";
+const FOREIGN_ORIGIN: &str = "https://elsewhere.example";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_and_its_parts_come_from_every_node() {
+async fn every_node_serves_the_page_and_its_assets() {
     let cluster = Cluster::start(3, 0).await;
     for node in 0..3 {
-        let answer = cluster.http.get(cluster.url(node)).send().await.expect("an answer");
-        let policy = answer.headers()[header::CONTENT_SECURITY_POLICY].to_str().expect("text").to_owned();
+        let response = cluster.http.get(cluster.url(node)).send().await.expect("an answer");
+        let policy = response.headers()[header::CONTENT_SECURITY_POLICY].to_str().expect("text").to_owned();
         for other in 0..3 {
             assert!(policy.contains(cluster.url(other)), "the page may call node {other}: {policy}");
         }
         assert!(!policy.contains("unsafe") && policy.contains("default-src 'none'"), "{policy}");
-        let page = answer.text().await.expect("a page");
+        let page = response.text().await.expect("a page");
         let parts: Vec<&str> = page.split('"').filter(|text| text.starts_with("/web/")).collect();
         assert!(parts.len() > 50 && page.contains(cluster.url((node + 1) % 3)), "{page}");
         for part in parts {
             let url = format!("{}{part}", cluster.url(node));
-            let answer = cluster.http.get(&url).send().await.expect("an answer");
-            assert_eq!(answer.status(), StatusCode::OK, "{part}");
-            let tag = answer.headers()[header::ETAG].clone();
+            let response = cluster.http.get(&url).send().await.expect("an answer");
+            assert_eq!(response.status(), StatusCode::OK, "{part}");
+            let tag = response.headers()[header::ETAG].clone();
             let again = cluster.http.get(&url).header(header::IF_NONE_MATCH, tag).send().await.expect("an answer");
             assert_eq!(again.status(), StatusCode::NOT_MODIFIED, "{part}");
         }
@@ -37,7 +37,7 @@ async fn the_page_and_its_parts_come_from_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pages_of_members_may_call_every_node_and_no_others() {
+async fn cors_allows_only_member_origins() {
     let cluster = Cluster::start(3, 0).await;
     let call = async |method: Method, path: &str, origin: &str| {
         let request = cluster.http.request(method, format!("{}{path}", cluster.url(1))).header(header::ORIGIN, origin);
@@ -45,45 +45,49 @@ async fn pages_of_members_may_call_every_node_and_no_others() {
         request.send().await.expect("an answer")
     };
     for origin in [cluster.url(0), cluster.url(1), cluster.url(2)] {
-        let asked = call(Method::OPTIONS, "/uploads/00", origin).await;
-        assert_eq!(asked.status(), StatusCode::NO_CONTENT);
-        assert!(asked.headers()["access-control-allow-methods"].to_str().is_ok_and(|text| text.contains("PATCH")));
+        let ticket_request = call(Method::OPTIONS, "/uploads/00", origin).await;
+        assert_eq!(ticket_request.status(), StatusCode::NO_CONTENT);
         assert!(
-            asked.headers()["access-control-allow-headers"].to_str().is_ok_and(|text| text.contains("authorization"))
+            ticket_request.headers()["access-control-allow-methods"].to_str().is_ok_and(|text| text.contains("PATCH"))
+        );
+        assert!(
+            ticket_request.headers()["access-control-allow-headers"]
+                .to_str()
+                .is_ok_and(|text| text.contains("authorization"))
         );
         // Error responses need CORS headers too.
         for (path, status) in [("/usage", 200), ("/stat?path=/none", 404)] {
-            let answer = call(Method::GET, path, origin).await;
-            assert_eq!(answer.status().as_u16(), status);
-            assert_eq!(answer.headers()[header::ACCESS_CONTROL_ALLOW_ORIGIN], origin);
-            assert!(!answer.headers().contains_key(header::ACCESS_CONTROL_ALLOW_CREDENTIALS));
+            let response = call(Method::GET, path, origin).await;
+            assert_eq!(response.status().as_u16(), status);
+            assert_eq!(response.headers()[header::ACCESS_CONTROL_ALLOW_ORIGIN], origin);
+            assert!(!response.headers().contains_key(header::ACCESS_CONTROL_ALLOW_CREDENTIALS));
         }
     }
-    for origin in [AWAY, "null", &format!("{}0", cluster.url(0))] {
+    for origin in [FOREIGN_ORIGIN, "null", &format!("{}0", cluster.url(0))] {
         for (method, path) in [(Method::OPTIONS, "/usage"), (Method::GET, "/usage")] {
-            let answer = call(method, path, origin).await;
-            assert!(!answer.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN), "{origin}");
+            let response = call(method, path, origin).await;
+            assert!(!response.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN), "{origin}");
         }
     }
 }
 
 /// Creates a ticket and returns the path and query that read the file without a token.
-async fn ticket(cluster: &Cluster, user: &User, asked: serde_json::Value) -> String {
-    let (status, said) = cluster.post(user, 0, "/ticket", &asked).await;
-    assert_eq!(status, 200, "{said}");
-    said["url"].as_str().expect("a url").to_owned()
+async fn ticket(cluster: &Cluster, user: &User, ticket_request: serde_json::Value) -> String {
+    let (status, reply) = cluster.post(user, 0, "/ticket", &ticket_request).await;
+    assert_eq!(status, 200, "{reply}");
+    reply["url"].as_str().expect("a url").to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ticket_reads_one_version_at_every_node_until_its_session_ends() {
     let cluster = Cluster::start(3, 2).await;
     let ann = cluster.user("ann").await;
-    let stat = cluster.insist_put(&ann, 0, "/write?path=/a.txt", b"first").await.1;
+    let stat = cluster.put_with_retry(&ann, 0, "/write?path=/a.txt", b"first").await.1;
     let url = ticket(&cluster, &ann, json!({"path": "/a.txt", "download": "Größe \"1\".txt"})).await;
-    cluster.insist_put(&ann, 0, "/update?path=/a.txt", b"second").await;
+    cluster.put_with_retry(&ann, 0, "/update?path=/a.txt", b"second").await;
     let read = async |node: usize, url: &str| {
-        let answer = cluster.http.get(format!("{}{url}", cluster.url(node))).send().await.expect("an answer");
-        (answer.status().as_u16(), answer.headers().clone(), answer.text().await.unwrap_or_default())
+        let response = cluster.http.get(format!("{}{url}", cluster.url(node))).send().await.expect("an answer");
+        (response.status().as_u16(), response.headers().clone(), response.text().await.unwrap_or_default())
     };
     for node in 0..3 {
         let (status, headers, text) = read(node, &url).await;
@@ -102,7 +106,7 @@ async fn a_ticket_reads_one_version_at_every_node_until_its_session_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folder_is_had_as_one_archive() {
+async fn folder_is_downloaded_as_one_archive() {
     let cluster = Cluster::start(3, 2).await;
     let ann = cluster.user("ann").await;
     let large = noise(3, 3 << 20);
@@ -110,17 +114,17 @@ async fn a_folder_is_had_as_one_archive() {
         [("a.txt", b"a".as_slice()), ("deep/large", &large), ("deep/nothing", b""), ("Größe & 1", b"b")]
     {
         let path: String = url::form_urlencoded::byte_serialize(format!("/trip/{name}").as_bytes()).collect();
-        assert_eq!(cluster.insist_put(&ann, 0, &format!("/write?path={path}"), content).await.0, 201);
+        assert_eq!(cluster.put_with_retry(&ann, 0, &format!("/write?path={path}"), content).await.0, 201);
     }
     assert_eq!(cluster.post(&ann, 0, "/mkdir", &json!({"path": "/trip/empty"})).await.0, 201);
 
     let here = tempfile::tempdir().expect("a folder");
     let fetch = async |node: usize, url: &str| {
-        let answer = cluster.http.get(format!("{}{url}", cluster.url(node))).send().await.expect("an answer");
-        assert_eq!(answer.status(), StatusCode::OK, "{url}");
-        let named = answer.headers()[header::CONTENT_DISPOSITION].to_str().expect("text").to_owned();
+        let response = cluster.http.get(format!("{}{url}", cluster.url(node))).send().await.expect("an answer");
+        assert_eq!(response.status(), StatusCode::OK, "{url}");
+        let named = response.headers()[header::CONTENT_DISPOSITION].to_str().expect("text").to_owned();
         let archive = here.path().join("archive.zip");
-        fs::write(&archive, answer.bytes().await.expect("all of it")).expect("written");
+        fs::write(&archive, response.bytes().await.expect("all of it")).expect("written");
         let unpacked = here.path().join(format!("at {node}"));
         // Python verifies the archive's checksums.
         let mut python = Command::new("python3");

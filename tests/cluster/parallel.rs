@@ -1,4 +1,5 @@
-//! The extents of one resumable upload arrive in parallel, and the file still gets a SHA-256 that the nodes have verified.
+//! The extents of one resumable upload arrive in parallel, and the file still gets a SHA-256 that the nodes have
+//! verified.
 
 use std::process::Command;
 
@@ -10,7 +11,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
 use crate::admin::{out, prepared_command};
-use crate::backup::quick;
+use crate::backup::fast_setup;
 use crate::extents::{EXTENT, small_extents};
 use ringmaster_harness::{Cluster, noise, sha256, until};
 
@@ -30,7 +31,7 @@ struct Upload {
 
 impl Upload {
     async fn begin(nodes: usize, length: usize) -> Self {
-        let cluster = Cluster::set_up(quick(nodes, 2)).await;
+        let cluster = Cluster::set_up(fast_setup(nodes, 2)).await;
         small_extents(&cluster).await;
         let mut upload = Self { cluster, location: "/uploads?path=/file".to_owned() };
         let begun = upload.request(Method::POST, 0).header("Upload-Length", length).send().await.expect("a response");
@@ -135,7 +136,7 @@ async fn the_command_line_resumes_in_parallel_and_sends_each_byte_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_parallel_download_continues_when_its_file_is_replaced_or_deleted() {
-    let cluster = Cluster::set_up(quick(1, 1)).await;
+    let cluster = Cluster::set_up(fast_setup(1, 1)).await;
     // Five segments: the last is requested only when the first is complete.
     let bytes = noise(5, 1_000_003).repeat(270);
     let local = cluster.dir.path().join("small");

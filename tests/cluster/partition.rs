@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::detection::quick;
-use ringmaster_harness::islands::Islands;
+use crate::detection::fast_detection;
+use ringmaster_harness::namespaces::NamespaceNetwork;
 use ringmaster_harness::{Cluster, noise, until};
 
 /// The state of the first file server in a node's `/ring`.
@@ -17,7 +17,7 @@ async fn state(cluster: &Cluster, node: usize) -> Value {
 }
 
 /// Kills leaders until the first node leads.
-async fn crown_the_first(cluster: &mut Cluster) {
+async fn elect_first_node(cluster: &mut Cluster) {
     for _ in 0..20 {
         let leader = cluster.leader().await;
         if leader == 0 {
@@ -37,15 +37,15 @@ async fn crown_the_first(cluster: &mut Cluster) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_the_leader_alone_cannot_reach_is_not_declared_down() {
-    let Some(islands) = Islands::rise(2) else { return };
-    islands.part(&[0], &[1]);
+    let Some(islands) = NamespaceNetwork::create(2) else { return };
+    islands.partition(&[0], &[1]);
     // A busy machine may delay all heartbeats by a second.
-    let mut cluster = Cluster::prepare(&quick(3, 3).with("RINGMASTER__DETECTION__DEAD_AFTER", "3s"));
-    islands.settle(&mut cluster, &[("directory-1", 0), ("fileserver-1", 1)]);
+    let mut cluster = Cluster::prepare(&fast_detection(3, 3).with("RINGMASTER__DETECTION__DEAD_AFTER", "3s"));
+    islands.assign(&mut cluster, &[("directory-1", 0), ("fileserver-1", 1)]);
     cluster.start_all();
     cluster.wait_ready().await;
     cluster.admin = cluster.user("admin").await;
-    crown_the_first(&mut cluster).await;
+    elect_first_node(&mut cluster).await;
     until("the leader suspects it", async || state(&cluster, 0).await == "suspect").await;
     until("the others were asked", async || cluster.nodes[0].log_text().contains("file server: it stays")).await;
     // Several times `detection.dead_after`.
@@ -64,15 +64,15 @@ async fn a_server_that_the_leader_alone_cannot_reach_is_not_declared_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_only_the_leader_reaches_serves_on() {
-    let Some(islands) = Islands::rise(2) else { return };
-    islands.part(&[0], &[1]);
-    let mut cluster = Cluster::prepare(&quick(3, 3));
-    islands.settle(&mut cluster, &[("directory-2", 0), ("directory-3", 0), ("fileserver-1", 1)]);
+async fn server_reachable_only_by_the_leader_keeps_serving() {
+    let Some(islands) = NamespaceNetwork::create(2) else { return };
+    islands.partition(&[0], &[1]);
+    let mut cluster = Cluster::prepare(&fast_detection(3, 3));
+    islands.assign(&mut cluster, &[("directory-2", 0), ("directory-3", 0), ("fileserver-1", 1)]);
     cluster.start_all();
     cluster.wait_ready().await;
     cluster.admin = cluster.user("admin").await;
-    crown_the_first(&mut cluster).await;
+    elect_first_node(&mut cluster).await;
     until("the leader hears of it", async || state(&cluster, 0).await == "up").await;
     for node in [1, 2] {
         until("the followers do not", async || state(&cluster, node).await == "suspect").await;
@@ -83,13 +83,13 @@ async fn a_server_that_only_the_leader_reaches_serves_on() {
         let bytes = noise(number, 50_000);
         let routing = if number % 2 == 0 { "forward" } else { "redirect" };
         let headers = [("Ringmaster-Routing", routing)];
-        let (status, answer) =
+        let (status, response) =
             cluster.put(&cluster.admin, node, &format!("/write?path=/f{number}"), bytes.clone(), &headers).await;
-        assert_eq!(status, 201, "{answer}");
+        assert_eq!(status, 201, "{response}");
         let reader = (node + 1) % 3;
         assert_eq!(cluster.read(&cluster.admin, reader, &format!("/f{number}")).await, Ok(bytes), "file {number}");
     }
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     assert_eq!(state(&cluster, 0).await, "up", "one node that reaches it speaks for it");
     let copied = cluster.metric(0, "ringmaster_repair_bytes_total").await;
     assert_eq!(copied, 0, "nothing was copied for its sake");

@@ -7,28 +7,28 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use serde_json::{Value, json};
 
-use crate::backup::{self, back_up, cli, quick, text, unused};
+use crate::backup::{self, back_up, cli, empty_cluster, fast_setup, text};
 
 use crate::extents::small_extents;
 use crate::large::from_environment;
-use crate::upheaval::expect_clean;
+use crate::leader_kills::expect_clean;
 use ringmaster_harness::{Cluster, User, noise, sha256, until, within};
 
 /// Lowers the minimum part size, so that 10,000 parts do not need 50 GB.
 async fn small_parts(cluster: &Cluster) {
     let policy = json!({"part_min_bytes": 1});
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
 }
 
 async fn set_up(nodes: usize, servers: usize) -> Cluster {
-    let cluster = Cluster::set_up(quick(nodes, servers)).await;
+    let cluster = Cluster::set_up(fast_setup(nodes, servers)).await;
     small_extents(&cluster).await;
     small_parts(&cluster).await;
     cluster
 }
 
 async fn begin(cluster: &Cluster, node: usize, path: &str) -> String {
-    let (status, begun) = cluster.insist(&cluster.admin, node, "/uploads/parts", &json!({"path": path})).await;
+    let (status, begun) = cluster.post_with_retry(&cluster.admin, node, "/uploads/parts", &json!({"path": path})).await;
     assert_eq!(status, 201, "{begun}");
     begun["upload_id"].as_str().expect("an id").to_owned()
 }
@@ -36,7 +36,7 @@ async fn begin(cluster: &Cluster, node: usize, path: &str) -> String {
 /// Uploads a part and returns its entry for the completion list.
 async fn put(cluster: &Cluster, node: usize, id: &str, part: u32, bytes: &[u8]) -> Value {
     let call = format!("/uploads/parts/{id}?part={part}");
-    let (status, stored) = cluster.insist_put(&cluster.admin, node, &call, bytes).await;
+    let (status, stored) = cluster.put_with_retry(&cluster.admin, node, &call, bytes).await;
     assert_eq!(status, 200, "part {part}: {stored}");
     assert_eq!((&stored["size"], &stored["sha256"]), (&json!(bytes.len()), &json!(sha256(bytes))), "{stored}");
     json!({"part": part, "sha256": stored["sha256"]})
@@ -54,12 +54,12 @@ fn list(parts: &[Value]) -> Value {
 
 async fn delete(cluster: &Cluster, path: &str) {
     let body = json!({"path": path, "permanently": true, "recursive": true});
-    let (status, answer) = cluster.insist(&cluster.admin, 0, "/delete", &body).await;
-    assert_eq!(status, 204, "{answer}");
+    let (status, response) = cluster.post_with_retry(&cluster.admin, 0, "/delete", &body).await;
+    assert_eq!(status, 204, "{response}");
 }
 
 /// Asserts that the disks are empty, the usage is zero, and the index of a stopped node is consistent.
-async fn nothing_is_left(mut cluster: Cluster) {
+async fn assert_storage_empty(mut cluster: Cluster) {
     // Deleting 10,000 copies takes many batches.
     within(Duration::from_secs(300), "no byte is left on any disk", async || cluster.blobs_on_disks().is_empty()).await;
     let usage = cluster.get(0, "/usage").await.1;
@@ -70,7 +70,7 @@ async fn nothing_is_left(mut cluster: Cluster) {
 /// Parts vary in size, arrive out of order and are sometimes sent twice. `RINGMASTER_TEST_PARTS=10000` is the full
 /// number.
 #[tokio::test(flavor = "multi_thread")]
-async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
+async fn hundreds_of_parts_complete_across_a_leader_failure() {
     let count = from_environment("RINGMASTER_TEST_PARTS", 600) as u32;
     let cluster = Arc::new(set_up(3, 3).await);
     let id = Arc::new(begin(&cluster, 1, "/large").await);
@@ -125,7 +125,7 @@ async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
     println!("the completion under the dying leader: {} after {:?}", first.status(), began.elapsed());
     let first = if first.status() == 200 { first.json().await.ok() } else { None::<Value> };
     cluster.nodes[leader].start();
-    let (status, stat) = cluster.insist(&cluster.admin, other, &complete(&id), &body).await;
+    let (status, stat) = cluster.post_with_retry(&cluster.admin, other, &complete(&id), &body).await;
     assert_eq!((status, &stat["size"], &stat["sha256"]), (200, &json!(wanted.len()), &Value::Null), "{stat}");
     if let Some(first) = first {
         assert_eq!(first["file_id"], stat["file_id"], "{first} and {stat}");
@@ -137,14 +137,14 @@ async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
     }
     // A repeated completion gets the same response, even after the file has changed.
     assert_eq!(cluster.put(&cluster.admin, 0, "/update?path=/large", "short", &[]).await.0, 200);
-    let again = cluster.insist(&cluster.admin, leader, &complete(&id), &body).await;
+    let again = cluster.post_with_retry(&cluster.admin, leader, &complete(&id), &body).await;
     for field in ["file_id", "version", "size", "path", "modified_at"] {
         assert_eq!((again.0, &again.1[field]), (200, &stat[field]), "{field}");
     }
-    let (status, other_list) = cluster.insist(&cluster.admin, other, &complete(&id), &list(&parts[1..])).await;
+    let (status, other_list) = cluster.post_with_retry(&cluster.admin, other, &complete(&id), &list(&parts[1..])).await;
     assert_eq!((status, &other_list["code"]), (409, &json!("already_exists")), "{other_list}");
     delete(&cluster, "/large").await;
-    nothing_is_left(cluster).await;
+    assert_storage_empty(cluster).await;
 }
 
 /// Uses parts of one and several extents, and reads across every part and extent boundary.
@@ -165,7 +165,7 @@ async fn ranges_copies_and_versions_are_right_at_every_border() {
     parts.push(put(&cluster, 2, &id, 7, &noise(77, 9)).await);
     let sorted = [(1, 1, EXTENT), (2, 2, 1), (4, 44, EXTENT + 64), (7, 77, 9), (9, 9, 3)];
     let wanted: Vec<u8> = sorted.iter().flat_map(|(_, seed, size)| noise(*seed, *size)).collect();
-    let (status, stat) = cluster.insist(admin, 1, &complete(&id), &list(&parts)).await;
+    let (status, stat) = cluster.post_with_retry(admin, 1, &complete(&id), &list(&parts)).await;
     assert_eq!((status, &stat["size"]), (200, &json!(wanted.len())), "{stat}");
     let extents = cluster.get(2, "/extents?path=/a").await.1;
     let extents: Vec<(usize, usize)> = extents["extents"]
@@ -180,9 +180,9 @@ async fn ranges_copies_and_versions_are_right_at_every_border() {
     let range = async |node: usize, from: usize, to: usize| {
         let call = format!("{}/read?path=/a", cluster.url(node));
         let request = cluster.http.get(call).bearer_auth(&admin.token);
-        let answer = request.header("Range", format!("bytes={from}-{}", to - 1)).send().await.expect("an answer");
-        assert_eq!(answer.status(), 206);
-        answer.bytes().await.expect("bytes").to_vec()
+        let response = request.header("Range", format!("bytes={from}-{}", to - 1)).send().await.expect("an answer");
+        assert_eq!(response.status(), 206);
+        response.bytes().await.expect("bytes").to_vec()
     };
     for (turn, border) in borders.iter().copied().chain([wanted.len()]).enumerate() {
         for (from, to) in
@@ -208,12 +208,12 @@ async fn ranges_copies_and_versions_are_right_at_every_border() {
     delete(&cluster, "/a").await;
     assert!(cluster.read(admin, 2, "/copy").await == Ok(wanted), "the copy is whole without the original");
     delete(&cluster, "/copy").await;
-    nothing_is_left(cluster).await;
+    assert_storage_empty(cluster).await;
 }
 
 /// Races two completions at different nodes, and a completion against an abort.
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_who_end_an_upload_at_once_one_decides() {
+async fn racing_completions_and_aborts_have_one_outcome() {
     let cluster = set_up(3, 2).await;
     let admin = &cluster.admin;
     for turn in 0..6_u64 {
@@ -228,8 +228,8 @@ async fn of_two_who_end_an_upload_at_once_one_decides() {
         }
         let (body, call) = (list(&parts), complete(&id));
         let (one, two) = tokio::join!(
-            cluster.insist(admin, 0, &call, &body),
-            cluster.insist(admin, 1 + turn as usize % 2, &call, &body)
+            cluster.post_with_retry(admin, 0, &call, &body),
+            cluster.post_with_retry(admin, 1 + turn as usize % 2, &call, &body)
         );
         assert_eq!((one.0, two.0), (200, 200), "{} {}", one.1, two.1);
         assert_eq!((&one.1["file_id"], &one.1["version"]), (&two.1["file_id"], &two.1["version"]));
@@ -249,7 +249,7 @@ async fn of_two_who_end_an_upload_at_once_one_decides() {
             let url = format!("{}/uploads/parts/{id}", cluster.url(2));
             cluster.http.delete(url).bearer_auth(&admin.token).send().await.expect("an answer").status().as_u16()
         };
-        let (completed, ended) = tokio::join!(cluster.insist(admin, 0, &call, &body), gives_up);
+        let (completed, ended) = tokio::join!(cluster.post_with_retry(admin, 0, &call, &body), gives_up);
         println!("turn {turn}: completed {}, given up {ended}", completed.0);
         match completed.0 {
             200 => assert!([404, 409].contains(&ended), "{ended}"),
@@ -262,24 +262,24 @@ async fn of_two_who_end_an_upload_at_once_one_decides() {
             delete(&cluster, &path).await;
         }
     }
-    nothing_is_left(cluster).await;
+    assert_storage_empty(cluster).await;
 }
 
 /// Each bad input gets an actionable error and does no harm.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_with_parts_is_said() {
-    let cluster = Cluster::set_up(quick(3, 2)).await;
+async fn rejects_invalid_multipart_requests() {
+    let cluster = Cluster::set_up(fast_setup(3, 2)).await;
     let admin = &cluster.admin;
     let bob = cluster.user("bob").await;
     let id = begin(&cluster, 0, "/a").await;
     let at = |number: &str| format!("/uploads/parts/{id}?part={number}");
-    let refused = |(status, answer): (u16, Value), wanted: u16, code: &str, says: &str| {
-        let detail = answer["detail"].as_str().unwrap_or_default();
-        assert_eq!((status, &answer["code"]), (wanted, &json!(code)), "{answer}");
-        assert!(detail.contains(says), "{detail:?} does not say {says:?}");
+    let refused = |(status, response): (u16, Value), wanted: u16, code: &str, message: &str| {
+        let detail = response["detail"].as_str().unwrap_or_default();
+        assert_eq!((status, &response["code"]), (wanted, &json!(code)), "{response}");
+        assert!(detail.contains(message), "{detail:?} does not say {message:?}");
     };
-    for (number, says) in [("0", "1 to 10000"), ("10001", "1 to 10000"), ("x", "1 to 10000"), ("-1", "1 to 10000")] {
-        refused(cluster.put(admin, 1, &at(number), "abc", &[]).await, 400, "invalid_request", says);
+    for (number, message) in [("0", "1 to 10000"), ("10001", "1 to 10000"), ("x", "1 to 10000"), ("-1", "1 to 10000")] {
+        refused(cluster.put(admin, 1, &at(number), "abc", &[]).await, 400, "invalid_request", message);
     }
     refused(cluster.put(admin, 1, &format!("/uploads/parts/{id}"), "abc", &[]).await, 400, "invalid_request", "part=");
     let wrong = ("Repr-Digest", "sha-256=:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=:");
@@ -355,13 +355,13 @@ async fn what_is_wrong_with_parts_is_said() {
     assert_eq!(cluster.get(0, &format!("/uploads/parts/{id}")).await.0, 404);
     delete(&cluster, "/a").await;
     delete(&cluster, "/b").await;
-    nothing_is_left(cluster).await;
+    assert_storage_empty(cluster).await;
 }
 
 /// A server failure between the first and last part loses nothing, and a backup contains the complete file.
 #[tokio::test(flavor = "multi_thread")]
-async fn pieces_survive_a_server_and_come_back_from_a_backup() {
-    let mut old = Cluster::set_up(quick(3, 3).with_short_grace_periods()).await;
+async fn multipart_file_survives_a_server_failure_and_a_restore() {
+    let mut old = Cluster::set_up(fast_setup(3, 3).with_short_grace_periods()).await;
     small_extents(&old).await;
     small_parts(&old).await;
     let id = begin(&old, 0, "/kept").await;
@@ -376,7 +376,7 @@ async fn pieces_survive_a_server_and_come_back_from_a_backup() {
             old.servers[0].kill();
         }
     }
-    let (status, stat) = old.insist(&old.admin, 1, &complete(&id), &list(&parts)).await;
+    let (status, stat) = old.post_with_retry(&old.admin, 1, &complete(&id), &list(&parts)).await;
     assert_eq!((status, &stat["size"]), (200, &json!(wanted.len())), "{stat}");
     assert!(old.read(&old.admin, 2, "/kept").await == Ok(wanted.clone()), "it is whole");
     until("each extent has two copies that count", async || {
@@ -394,7 +394,7 @@ async fn pieces_survive_a_server_and_come_back_from_a_backup() {
     back_up(&old, &dir).await;
     let checked = backup::verify(&dir).await;
     assert_eq!(checked.code, Some(0), "{}", checked.err);
-    let new = unused(3, 2).await;
+    let new = empty_cluster(3, 2).await;
     let restored = backup::restore(&dir, &new).await;
     assert_eq!(restored.code, Some(0), "{} {}", restored.err, text(&dir));
     let admin = backup::login(&new, "admin").await;

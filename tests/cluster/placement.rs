@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use crate::repair::{admin_post, brisk, fill};
+use crate::repair::{admin_post, fast_repair, fill};
 use ringmaster_harness::{Cluster, Process, noise, until};
 
 /// With two configured zones, a file survives the loss of either.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_has_copies_in_two_zones_and_outlives_one() {
-    let mut cluster = Cluster::prepare(&brisk(3, 4));
+    let mut cluster = Cluster::prepare(&fast_repair(3, 4));
     for (at, server) in cluster.servers.iter_mut().enumerate() {
         server.set_environment("RINGMASTER__SERVER__ZONE", ["cellar", "attic"][at / 2].to_owned());
     }
@@ -41,8 +41,8 @@ async fn a_file_has_copies_in_two_zones_and_outlives_one() {
 
 /// A join reorders the ring. Moving the backup copies to match would move most of the data.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_joins_moves_no_backup_but_to_another_zone() {
-    let mut cluster = Cluster::prepare(&brisk(1, 5));
+async fn join_moves_backups_only_to_separate_zones() {
+    let mut cluster = Cluster::prepare(&fast_repair(1, 5));
     let zone = |at: usize| if at < 2 { "attic" } else { "cellar" };
     for (at, server) in cluster.servers.iter_mut().enumerate() {
         server.set_environment("RINGMASTER__SERVER__ZONE", zone(at).to_owned());
@@ -64,7 +64,7 @@ async fn a_server_that_joins_moves_no_backup_but_to_another_zone() {
             let sweeps = async || cluster.get(0, "/replication").await.1["sweeps"].as_array().cloned().expect("a list");
             until("the walk ends", async || sweeps().await.iter().all(|sweep| sweep["state"] == "resting")).await;
             let listed = cluster.listed(&cluster.admin).await;
-            let mut pairs = listed.iter().map(|file| [0, 1].map(|copy| positions[&file.named[copy]]));
+            let mut pairs = listed.iter().map(|file| [0, 1].map(|copy| positions[&file.recorded[copy]]));
             pairs.clone().any(|[primary, _]| joining.contains(&primary))
                 && pairs.all(|[primary, backup]| zone(primary) != zone(backup))
         })
@@ -72,8 +72,8 @@ async fn a_server_that_joins_moves_no_backup_but_to_another_zone() {
         cluster.listed(&cluster.admin).await
     };
     let (before, after) = (join(2..4).await, join(4..5).await);
-    let stayed: Vec<_> = before.iter().zip(&after).filter(|(was, is)| was.named[0] == is.named[0]).collect();
-    assert!(stayed.len() >= 20 && stayed.iter().all(|(was, is)| was.named == is.named), "{stayed:?}");
+    let stayed: Vec<_> = before.iter().zip(&after).filter(|(was, is)| was.recorded[0] == is.recorded[0]).collect();
+    assert!(stayed.len() >= 20 && stayed.iter().all(|(was, is)| was.recorded == is.recorded), "{stayed:?}");
 }
 
 const FILES: usize = 1_000;
@@ -89,8 +89,8 @@ async fn concurrent_writers_spread_evenly_and_every_file_has_two_copies() {
             for file in (writer..FILES).step_by(WRITERS) {
                 let bytes = noise(file as u64, 500 + file);
                 let call = format!("/write?path=/spread/{file}");
-                let (status, answer) = cluster.put(&cluster.admin, file % 3, &call, bytes, &[]).await;
-                assert_eq!(status, 201, "{answer}");
+                let (status, response) = cluster.put(&cluster.admin, file % 3, &call, bytes, &[]).await;
+                assert_eq!(status, 201, "{response}");
             }
         }));
     }

@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use crate::admin::prepared_command;
 use ringmaster_harness::Cluster;
-use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::fs::{Child, Create, Edit, InodeKind, Patch, PosixChange};
+use ringmaster_protocol::api::FileSelector;
+use ringmaster_protocol::fs::{ChildSelector, CreateInodeRequest, EditParams, InodeKindName, PatchParams, PosixUpdate};
 
 const TREE: &str = "mkdir -p a/private a/sealed/inner a/links a/tmp; echo 1 > a/run; echo 2 > a/private/key
     echo 3 > a/sealed/inner/file; ln -s ../run a/links/file; ln -s ../private a/links/folder; ln -s /no/such a/broken
@@ -46,8 +46,8 @@ fn parse(line: &str) -> Value {
     serde_json::from_str(line).expect(line)
 }
 
-fn named(path: &str) -> FileName {
-    FileName { path: Some(path.to_owned()), ..FileName::default() }
+fn named(path: &str) -> FileSelector {
+    FileSelector { path: Some(path.to_owned()), ..FileSelector::default() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,10 +131,16 @@ async fn downloads_restore_neither_set_id_bits_nor_devices() {
     run(cluster, "mkdir /a", 0);
     let parent = cluster.client().stat(&named("/a")).await.expect("a directory").file_id;
     for (name, kind, rdev) in
-        [("d", InodeKind::Directory, 0), ("f", InodeKind::File, 0), ("null", InodeKind::CharDevice, 0x103)]
+        [("d", InodeKindName::Directory, 0), ("f", InodeKindName::File, 0), ("null", InodeKindName::CharDevice, 0x103)]
     {
-        let set = PosixChange { mode: Some(0o6751), ..PosixChange::default() };
-        let create = Create { at: Child { parent, name: name.to_owned() }, kind, set, rdev, ..Create::default() };
+        let set = PosixUpdate { mode: Some(0o6751), ..PosixUpdate::default() };
+        let create = CreateInodeRequest {
+            at: ChildSelector { parent, name: name.to_owned() },
+            kind,
+            set,
+            rdev,
+            ..CreateInodeRequest::default()
+        };
         cluster.client().create_inode(&create).await.expect("created");
     }
     assert!(run(cluster, "stat /a/null", 0).contains(" 1:3\n"));
@@ -150,8 +156,8 @@ async fn downloads_restore_neither_set_id_bits_nor_devices() {
 async fn patch(cluster: &Cluster, path: &str, at: u64) {
     let (client, name) = (cluster.client(), named(path));
     let mtime_ns = Some(client.inode(&name).await.expect("a file").posix.mtime_ns);
-    let edit = Edit { writes: std::iter::once(at..at + 2).collect(), ..Edit::default() };
-    let patch = Patch { edit, set: PosixChange { mtime_ns, ..PosixChange::default() }, ..Patch::default() };
+    let edit = EditParams { writes: std::iter::once(at..at + 2).collect(), ..EditParams::default() };
+    let patch = PatchParams { edit, set: PosixUpdate { mtime_ns, ..PosixUpdate::default() }, ..PatchParams::default() };
     client.patch(&name, &patch, Bytes::from_static(b"<>")).await.expect("patched");
     assert_eq!(client.stat(&name).await.expect("a file").sha256, None);
 }

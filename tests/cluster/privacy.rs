@@ -5,7 +5,7 @@ use serde_json::json;
 use ringmaster_harness::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_grant_is_the_only_door() {
+async fn access_requires_a_grant() {
     let cluster = Cluster::start(3, 2).await;
     let (anna, bert) = (cluster.user("anna").await, cluster.user("bert").await);
     let (status, stat) = cluster.put(&anna, 0, "/write?path=/diary/monday", "dear diary", &[]).await;
@@ -16,11 +16,11 @@ async fn a_grant_is_the_only_door() {
     for node in 0..3 {
         for name in [format!("file_id={id}"), "owner=anna&path=/diary/monday".to_owned()] {
             for call in ["read", "stat"] {
-                let (status, answer) = cluster.get_as(&bert, node, &format!("/{call}?{name}")).await;
-                assert_eq!((status, answer["code"].as_str()), (404, Some("not_found")), "{call} {name}: {answer}");
+                let (status, response) = cluster.get_as(&bert, node, &format!("/{call}?{name}")).await;
+                assert_eq!((status, response["code"].as_str()), (404, Some("not_found")), "{call} {name}: {response}");
             }
-            let (status, answer) = cluster.put(&bert, node, &format!("/update?{name}"), "mine", &[]).await;
-            assert_eq!(status, 404, "{answer}");
+            let (status, response) = cluster.put(&bert, node, &format!("/update?{name}"), "mine", &[]).await;
+            assert_eq!(status, 404, "{response}");
         }
         for (call, body) in [
             ("/delete", json!({"file_id": id})),
@@ -29,26 +29,26 @@ async fn a_grant_is_the_only_door() {
             ("/move", json!({"owner": "anna", "from": "/diary/monday", "to": "/stolen"})),
             ("/mkdir", json!({"owner": "anna", "path": "/diary/spy"})),
         ] {
-            let (status, answer) = cluster.post(&bert, node, call, &body).await;
-            assert!(status == 404 || status == 403, "{call}: {status} {answer}");
+            let (status, response) = cluster.post(&bert, node, call, &body).await;
+            assert!(status == 404 || status == 403, "{call}: {status} {response}");
         }
         assert_eq!(cluster.get_as(&bert, node, "/all").await.1["files"], json!([]));
         assert_eq!(cluster.get_as(&bert, node, "/list?owner=anna&path=/diary").await.0, 404);
     }
-    let (status, answer) = cluster.put(&bert, 1, "/write?owner=anna&path=/diary/forged", "x", &[]).await;
-    assert!(status == 404 || status == 403, "{status} {answer}");
+    let (status, response) = cluster.put(&bert, 1, "/write?owner=anna&path=/diary/forged", "x", &[]).await;
+    assert!(status == 404 || status == 403, "{status} {response}");
 
     // A read grant allows only reading.
     let grant = json!({"path": "/diary/monday", "username": "bert", "permission": "read"});
-    let (status, answer) = cluster.post(&anna, 1, "/share", &grant).await;
+    let (status, response) = cluster.post(&anna, 1, "/share", &grant).await;
     let granted = json!({"file_id": id, "username": "bert", "group": false, "permission": "read"});
-    assert_eq!((status, answer), (200, granted));
+    assert_eq!((status, response), (200, granted));
     for node in 0..3 {
         let call = format!("{}/read?file_id={id}", cluster.url(node));
-        let answer = cluster.http.get(call).bearer_auth(&bert.token).send().await.expect("an answer");
-        assert_eq!(answer.text().await.expect("bytes"), "dear diary");
-        let (status, answer) = cluster.put(&bert, node, &format!("/update?file_id={id}"), "changed", &[]).await;
-        assert_eq!((status, answer["code"].as_str()), (403, Some("forbidden")), "{answer}");
+        let response = cluster.http.get(call).bearer_auth(&bert.token).send().await.expect("an answer");
+        assert_eq!(response.text().await.expect("bytes"), "dear diary");
+        let (status, response) = cluster.put(&bert, node, &format!("/update?file_id={id}"), "changed", &[]).await;
+        assert_eq!((status, response["code"].as_str()), (403, Some("forbidden")), "{response}");
         assert_eq!(cluster.post(&bert, node, "/lock", &json!({"file_id": id})).await.0, 403);
         let all = cluster.get_as(&bert, node, "/all").await.1;
         assert_eq!(all["files"].as_array().map(Vec::len), Some(1), "{all}");
@@ -64,8 +64,8 @@ async fn a_grant_is_the_only_door() {
     // A write grant allows updates. Only the owner may share or delete the shared item.
     let grant = json!({"file_id": id, "username": "bert", "permission": "write"});
     assert_eq!(cluster.post(&anna, 2, "/share", &grant).await.0, 200);
-    let (status, answer) = cluster.put(&bert, 0, "/update?owner=anna&path=/diary/monday", "by bert", &[]).await;
-    assert_eq!((status, &answer["version"]), (200, &json!(2)), "{answer}");
+    let (status, response) = cluster.put(&bert, 0, "/update?owner=anna&path=/diary/monday", "by bert", &[]).await;
+    assert_eq!((status, &response["version"]), (200, &json!(2)), "{response}");
     assert_eq!(
         cluster.post(&bert, 0, "/share", &json!({"file_id": id, "username": "admin", "permission": "read"})).await.0,
         403

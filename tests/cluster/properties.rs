@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::admin::{cluster_command, out};
-use crate::backup::{back_up, login, quick, restore, run, text, unused};
+use crate::backup::{back_up, empty_cluster, fast_setup, login, restore, run, text};
 use ringmaster_harness::{Cluster, User, files_below, noise, until};
 
 fn set(path: &str, pairs: &[(&str, &str)], remove: &[&str]) -> Value {
@@ -12,7 +12,7 @@ fn set(path: &str, pairs: &[(&str, &str)], remove: &[&str]) -> Value {
 }
 
 /// An entry's properties as name and value pairs.
-async fn of(cluster: &Cluster, user: &User, node: usize, file: &str) -> Vec<(String, String)> {
+async fn get_properties(cluster: &Cluster, user: &User, node: usize, file: &str) -> Vec<(String, String)> {
     let (status, found) = cluster.get_as(user, node, &format!("/properties?{file}")).await;
     assert_eq!(status, 200, "{found}");
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
@@ -25,7 +25,7 @@ fn pairs(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn they_are_set_at_one_node_and_read_at_the_next() {
+async fn properties_set_at_one_node_are_read_at_another() {
     let cluster = Cluster::start(3, 2).await;
     let admin = &cluster.admin;
     let bob = cluster.user("bob").await;
@@ -41,9 +41,9 @@ async fn they_are_set_at_one_node_and_read_at_the_next() {
         assert_eq!(cluster.post(admin, node, "/properties", &change).await.0, 204);
         assert_eq!(cluster.post(admin, node, "/properties", &set("/d", &[("of", "d")], &[])).await.0, 204);
         let expected = pairs(&[("round", &round), ("{DAV:}author", "Ädä\n<x/>")]);
-        assert_eq!(of(&cluster, admin, other, "path=/d/a").await, expected);
-        assert_eq!(of(&cluster, &bob, other, &by_id).await, expected, "who may read it sees them");
-        assert_eq!(of(&cluster, admin, other, "path=/d").await, pairs(&[("of", "d")]));
+        assert_eq!(get_properties(&cluster, admin, other, "path=/d/a").await, expected);
+        assert_eq!(get_properties(&cluster, &bob, other, &by_id).await, expected, "who may read it sees them");
+        assert_eq!(get_properties(&cluster, admin, other, "path=/d").await, pairs(&[("of", "d")]));
         assert_eq!(cluster.get_as(&bob, other, "/properties?owner=admin&path=/d").await.0, 404);
         let by_bob = json!({"file_id": stat["file_id"], "remove": ["round"]});
         assert_eq!(cluster.post(&bob, node, "/properties", &by_bob).await.0, 403);
@@ -66,7 +66,7 @@ async fn they_are_set_at_one_node_and_read_at_the_next() {
             assert_eq!(answered, status, "{problem}");
             assert!(problem["detail"].as_str().is_some_and(|detail| detail.contains(':')), "{problem}");
         }
-        assert_eq!(of(&cluster, admin, other, "path=/d/a").await, expected);
+        assert_eq!(get_properties(&cluster, admin, other, "path=/d/a").await, expected);
 
         // With a precondition, and while the file is locked.
         let conditional = async |etag: &str| {
@@ -90,8 +90,8 @@ async fn they_are_set_at_one_node_and_read_at_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn they_follow_their_entry_and_end_with_it_whoever_leads() {
-    let mut cluster = Cluster::set_up(quick(3, 2)).await;
+async fn properties_follow_their_entry_across_failovers() {
+    let mut cluster = Cluster::set_up(fast_setup(3, 2)).await;
     let admin = cluster.admin.clone();
     for path in ["/d/a", "/d/e/b"] {
         assert_eq!(cluster.put(&admin, 0, &format!("/write?path={path}"), "one", &[]).await.0, 201);
@@ -109,29 +109,33 @@ async fn they_follow_their_entry_and_end_with_it_whoever_leads() {
     until("another node leads", async || cluster.leader().await != leader).await;
     let node = cluster.leader().await;
     assert_eq!(send(&cluster, node).await, 204, "it is remembered");
-    assert_eq!(of(&cluster, &admin, node, "path=/d").await, pairs(&[("of", "another")]), "and done once");
+    assert_eq!(get_properties(&cluster, &admin, node, "path=/d").await, pairs(&[("of", "another")]), "and done once");
     cluster.nodes[leader].start();
     cluster.wait_ready_after("its end").await;
 
-    assert_eq!(cluster.insist(&admin, leader, "/move", &json!({"from": "/d", "to": "/m"})).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&admin, leader, "/move", &json!({"from": "/d", "to": "/m"})).await.0, 200);
     assert_eq!(cluster.put(&admin, 0, "/update?path=/m/a", "two", &[]).await.0, 200);
-    assert_eq!(cluster.insist(&admin, 1, "/copy", &json!({"path": "/m/a", "to": "/copy"})).await.0, 201);
-    assert_eq!(cluster.insist(&admin, 1, "/delete", &json!({"path": "/m", "recursive": true})).await.0, 204);
+    assert_eq!(cluster.post_with_retry(&admin, 1, "/copy", &json!({"path": "/m/a", "to": "/copy"})).await.0, 201);
+    assert_eq!(cluster.post_with_retry(&admin, 1, "/delete", &json!({"path": "/m", "recursive": true})).await.0, 204);
     assert_eq!(cluster.get(0, "/properties?path=/m").await.0, 404);
     let trash = cluster.get(0, "/trash").await.1;
     let back = json!({"file_id": trash["entries"][0]["file_id"], "to": "/back"});
-    assert_eq!(cluster.insist(&admin, 2, "/trash/restore", &back).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&admin, 2, "/trash/restore", &back).await.0, 200);
     for node in 0..3 {
         for (path, value) in [("/back", "another"), ("/back/a", "/d/a"), ("/back/e/b", "/d/e/b"), ("/copy", "/d/a")] {
-            assert_eq!(of(&cluster, &admin, node, &format!("path={path}")).await, pairs(&[("of", value)]), "{path}");
+            assert_eq!(
+                get_properties(&cluster, &admin, node, &format!("path={path}")).await,
+                pairs(&[("of", value)]),
+                "{path}"
+            );
         }
     }
 
     // A restore preserves properties, including those of trashed entries.
-    assert_eq!(cluster.insist(&admin, 0, "/delete", &json!({"path": "/copy"})).await.0, 204);
+    assert_eq!(cluster.post_with_retry(&admin, 0, "/delete", &json!({"path": "/copy"})).await.0, 204);
     let dir = cluster.dir.path().join("backup");
     back_up(&cluster, &dir).await;
-    let new = unused(1, 2).await;
+    let new = empty_cluster(1, 2).await;
     let restored = restore(&dir, &new).await;
     assert_eq!((restored.code, &restored.out["properties"]), (Some(0), &json!(4)), "{}", restored.err);
     let again = login(&new, "admin").await;
@@ -139,12 +143,12 @@ async fn they_follow_their_entry_and_end_with_it_whoever_leads() {
     let copy = json!({"file_id": trash["entries"][0]["file_id"]});
     assert_eq!(new.post(&again, 0, "/trash/restore", &copy).await.0, 200);
     for (path, value) in [("/back", "another"), ("/back/a", "/d/a"), ("/back/e/b", "/d/e/b"), ("/copy", "/d/a")] {
-        assert_eq!(of(&new, &again, 0, &format!("path={path}")).await, pairs(&[("of", value)]), "{path}");
+        assert_eq!(get_properties(&new, &again, 0, &format!("path={path}")).await, pairs(&[("of", value)]), "{path}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_line_sets_lists_and_copies_them() {
+async fn cli_sets_lists_and_copies_properties() {
     let cluster = Cluster::start(1, 2).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/d/e/a", "one", &[]).await.0, 201);
     for (path, name, value) in [("/d/e/a", "colour", "red"), ("/d/e/a", "b", "two\nlines"), ("/d", "of", "d")] {
@@ -180,8 +184,8 @@ async fn the_command_line_sets_lists_and_copies_them() {
 
 /// The restore must not wait for the properties of files that it omits as damaged.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_backup_is_restored_without_those_of_what_is_left_out() {
-    let old = Cluster::set_up(quick(1, 2)).await;
+async fn partial_restore_skips_properties_of_omitted_files() {
+    let old = Cluster::set_up(fast_setup(1, 2)).await;
     // An intact old version would be restored, with the properties.
     assert_eq!(old.post(&old.admin, 0, "/admin/policy", &json!({"versions_keep": 0})).await.0, 200);
     for path in ["/kept", "/lost"] {
@@ -197,12 +201,12 @@ async fn a_damaged_backup_is_restored_without_those_of_what_is_left_out() {
     let blob =
         files_below(&dir.join("blobs")).into_iter().find(|path| std::fs::read(path).expect("it is there") == b"/lost");
     std::fs::remove_file(blob.expect("it was backed up")).expect("it is removed");
-    let new = unused(1, 2).await;
+    let new = empty_cluster(1, 2).await;
     let config = new.nodes[0].config.clone();
     let args = ["restore", text(&dir), "--config", text(&config), "--without-damaged"];
     let restored = run("http://127.0.0.1:1", "none", &args).await;
     assert_eq!((restored.code, &restored.out["properties"]), (Some(0), &json!(2)), "{}", restored.err);
     let admin = login(&new, "admin").await;
-    assert_eq!(of(&new, &admin, 0, "path=/kept").await, pairs(&[("b", ""), ("of", "/kept")]));
+    assert_eq!(get_properties(&new, &admin, 0, "path=/kept").await, pairs(&[("b", ""), ("of", "/kept")]));
     assert_eq!(new.get_as(&admin, 0, "/properties?path=/lost").await.0, 404);
 }

@@ -11,10 +11,10 @@ use ringmaster_harness::{Cluster, DEADLINE, Port, noise, sha256, until};
 
 const PAGE: &str = include_str!("../../docs/operate/proxies.md");
 /// nginx accepts at most 1 MiB by default.
-const SMALL: [usize; 3] = [0, 70_000, 1_000_000];
-const LARGE: [usize; 4] = [0, 70_000, 1_500_000, 9_000_000];
+const SMALL_SIZES: [usize; 3] = [0, 70_000, 1_000_000];
+const LARGE_SIZES: [usize; 4] = [0, 70_000, 1_500_000, 9_000_000];
 /// With round-robin balancing, each kind of upload reaches each of the three nodes.
-const TURNS: usize = 3;
+const ROUNDS: usize = 3;
 const NGINX: [&str; 2] = ["nginx", "/usr/sbin/nginx"];
 const HAPROXY: [&str; 2] = ["haproxy", "/usr/sbin/haproxy"];
 
@@ -22,22 +22,22 @@ const HAPROXY: [&str; 2] = ["haproxy", "/usr/sbin/haproxy"];
 async fn nginx_with_its_defaults() {
     let block = "upstream ringmaster { server 10.0.0.1:7400; server 10.0.0.2:7400; server 10.0.0.3:7400; }
         server { listen 8080; location / { proxy_pass http://ringmaster; } }";
-    behind(block, nginx, &SMALL).await;
+    check_proxy(block, nginx, &SMALL_SIZES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nginx_as_documented() {
-    behind(documented("nginx"), nginx, &LARGE).await;
+    check_proxy(documented_config("nginx"), nginx, &LARGE_SIZES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn caddy_as_documented() {
-    behind(documented("caddyfile"), caddy, &LARGE).await;
+    check_proxy(documented_config("caddyfile"), caddy, &LARGE_SIZES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn haproxy_as_documented() {
-    behind(documented("haproxy"), haproxy, &LARGE).await;
+    check_proxy(documented_config("haproxy"), haproxy, &LARGE_SIZES).await;
 }
 
 pub(crate) fn caddy(dir: &Path, block: &str) -> Command {
@@ -60,7 +60,7 @@ pub(crate) fn haproxy(dir: &Path, block: &str) -> Command {
 pub(crate) fn nginx(dir: &Path, block: &str) -> Command {
     let file = dir.join("nginx.conf");
     // Debian's defaults, but in a private directory that workers of another user could not enter.
-    let user = if nix_is_root() { "user root;" } else { "" };
+    let user = if is_root() { "user root;" } else { "" };
     let text = format!(
         "{user} daemon off; pid {0}/nginx.pid; error_log stderr; events {{}}
         http {{ access_log off; client_body_temp_path {0}/body; proxy_temp_path {0}/proxy;
@@ -74,17 +74,17 @@ pub(crate) fn nginx(dir: &Path, block: &str) -> Command {
     nginx
 }
 
-fn nix_is_root() -> bool {
+fn is_root() -> bool {
     Command::new("id").arg("-u").output().is_ok_and(|id| id.stdout == b"0\n")
 }
 
 /// Prefers the absolute path, because `/usr/sbin` is not in every user's `PATH`.
-fn installed([plain, whole]: [&'static str; 2]) -> &'static str {
-    if Path::new(whole).exists() { whole } else { plain }
+fn installed([plain, absolute]: [&'static str; 2]) -> &'static str {
+    if Path::new(absolute).exists() { absolute } else { plain }
 }
 
 /// The first code block in `language` in the documentation.
-pub(crate) fn documented(language: &str) -> &'static str {
+pub(crate) fn documented_config(language: &str) -> &'static str {
     let (_, block) = PAGE.split_once(&format!("```{language}\n")).expect("docs/operate/proxies.md has the block");
     block.split_once("\n```").expect("the block ends").0
 }
@@ -104,10 +104,10 @@ impl Drop for Proxy {
 }
 
 pub(crate) async fn start(cluster: &Cluster, block: &str, command: impl Fn(&Path, &str) -> Command) -> Proxy {
-    let proxy = begin(cluster, block, command);
+    let proxy = spawn_proxy(cluster, block, command);
     until("the proxy lets through", async || {
-        let answer = cluster.http.get(format!("{}/readyz", proxy.url)).send().await;
-        answer.is_ok_and(|answer| answer.status().is_success())
+        let response = cluster.http.get(format!("{}/readyz", proxy.url)).send().await;
+        response.is_ok_and(|response| response.status().is_success())
     })
     .await;
     proxy
@@ -117,10 +117,10 @@ pub(crate) async fn start(cluster: &Cluster, block: &str, command: impl Fn(&Path
 #[tokio::test(flavor = "multi_thread")]
 async fn uploads_and_downloads_pass_through_a_reverse_proxy() {
     let cluster = Cluster::start(3, 2).await;
-    let proxy = start(&cluster, documented("haproxy"), haproxy).await;
+    let proxy = start(&cluster, documented_config("haproxy"), haproxy).await;
     let (file, bytes) = (cluster.dir.path().join("input").display().to_string(), noise(1, 70_000));
     fs::write(&file, &bytes).expect("the input is written");
-    for turn in 0..TURNS {
+    for turn in 0..ROUNDS {
         let path = format!("/{turn}");
         let response = upload(&cluster, &proxy, &path, &file, &["-T", &file]);
         assert!(response.starts_with("201 0 "), "{response}");
@@ -133,12 +133,13 @@ async fn signed_s3_requests_pass_through_one_address() {
     let cluster = Cluster::start(3, 2).await;
     let proxy = start_for_s3(&cluster).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/bucket/key", "content", &[]).await.0, 201);
-    let (_, key) = cluster.insist(&cluster.admin, 0, "/keys", &json!({"name": "reader", "permission": "read"})).await;
+    let (_, key) =
+        cluster.post_with_retry(&cluster.admin, 0, "/keys", &json!({"name": "reader", "permission": "read"})).await;
     let field = |name: &str| key[name].as_str().expect("a part of the key").to_owned();
     let credentials = Credentials::new(field("access_key"), field("secret_key"));
     let endpoint = proxy.url.parse().expect("a URL");
     let bucket = Bucket::new(endpoint, UrlStyle::Path, "bucket", "us-east-1").expect("a bucket");
-    for _ in 0..TURNS {
+    for _ in 0..ROUNDS {
         // The proxy sends each new connection to the next node.
         let request = cluster.http.get(bucket.get_object(Some(&credentials), "key").sign(DEADLINE));
         let response = request.header("connection", "close").send().await.expect("a response");
@@ -151,13 +152,13 @@ pub(crate) async fn start_for_s3(cluster: &Cluster) -> Proxy {
     let (_, block) = PAGE.split_once("```haproxy\nlisten s3\n").expect("docs/operate/proxies.md has the block");
     let block = block.split_once("\n```").expect("the block ends").0;
     let times = "defaults\n    timeout connect 2s\n    timeout client 1m\n    timeout server 1m\n";
-    let proxy = begin(cluster, &format!("{times}listen s3\n{block}"), haproxy);
-    let answers = async || cluster.http.get(&proxy.url).send().await.is_ok();
-    until("the proxy lets through", answers).await;
+    let proxy = spawn_proxy(cluster, &format!("{times}listen s3\n{block}"), haproxy);
+    let responds = async || cluster.http.get(&proxy.url).send().await.is_ok();
+    until("the proxy lets through", responds).await;
     proxy
 }
 
-fn begin(cluster: &Cluster, block: &str, command: impl Fn(&Path, &str) -> Command) -> Proxy {
+fn spawn_proxy(cluster: &Cluster, block: &str, command: impl Fn(&Path, &str) -> Command) -> Proxy {
     let (dir, port) = (cluster.dir.path().join("proxy"), Port::take());
     fs::create_dir(&dir).expect("made");
     let number = port.address().rsplit(':').next().expect("a port").to_owned();
@@ -176,7 +177,7 @@ fn begin(cluster: &Cluster, block: &str, command: impl Fn(&Path, &str) -> Comman
     Proxy { child, url: port.url(), _port: port }
 }
 
-async fn behind(block: &str, command: impl Fn(&Path, &str) -> Command, sizes: &[usize]) {
+async fn check_proxy(block: &str, command: impl Fn(&Path, &str) -> Command, sizes: &[usize]) {
     let mut cluster = Cluster::start(3, 2).await;
     let proxy = start(&cluster, block, command).await;
     for size in sizes.iter().copied() {
@@ -192,12 +193,12 @@ async fn behind(block: &str, command: impl Fn(&Path, &str) -> Command, sizes: &[
             ("chunked-at-once", &["-T", "-", "-H", "Expect:"]),
             ("form", &["-F", &form]),
         ];
-        for turn in 0..TURNS {
+        for turn in 0..ROUNDS {
             for (kind, arguments) in kinds {
                 let path = format!("/{kind}/{size}/{turn}");
-                let told = upload(&cluster, &proxy, &path, file, arguments);
-                assert!(told.starts_with("201 0 "), "{path}: {told}");
-                assert!(told.contains(&sha256(&bytes)), "{path}: {told}");
+                let result = upload(&cluster, &proxy, &path, file, arguments);
+                assert!(result.starts_with("201 0 "), "{path}: {result}");
+                assert!(result.contains(&sha256(&bytes)), "{path}: {result}");
                 read_back(&cluster, &proxy, &path, &bytes).await;
             }
         }
@@ -212,13 +213,13 @@ async fn behind(block: &str, command: impl Fn(&Path, &str) -> Command, sizes: &[
     for turn in 0..6 {
         let path = format!("/after/{turn}");
         let key = format!("Idempotency-Key: after-{turn}");
-        let mut told = String::new();
+        let mut result = String::new();
         until("an upload goes on without the leader", async || {
-            told = upload(&cluster, &proxy, &path, file, &["-T", file, "-H", &key]);
-            told.starts_with("201 0 ") || !["000", "502", "503", "504"].iter().any(|again| told.starts_with(again))
+            result = upload(&cluster, &proxy, &path, file, &["-T", file, "-H", &key]);
+            result.starts_with("201 0 ") || !["000", "502", "503", "504"].iter().any(|again| result.starts_with(again))
         })
         .await;
-        assert!(told.starts_with("201 0 "), "{path}: {told}");
+        assert!(result.starts_with("201 0 "), "{path}: {result}");
         until("it is read", async || fetch(&cluster, &proxy, &path, &[]).await.is_some_and(|read| read.1 == bytes))
             .await;
     }
@@ -244,8 +245,8 @@ fn upload(cluster: &Cluster, proxy: &Proxy, path: &str, file: &str, arguments: &
         .output()
         .expect("curl runs");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let (answer, status) = text.rsplit_once('\n').unwrap_or(("", &text));
-    format!("{status}{answer} {}", String::from_utf8_lossy(&output.stderr))
+    let (response, status) = text.rsplit_once('\n').unwrap_or(("", &text));
+    format!("{status}{response} {}", String::from_utf8_lossy(&output.stderr))
 }
 
 async fn read_back(cluster: &Cluster, proxy: &Proxy, path: &str, bytes: &[u8]) {
@@ -275,6 +276,6 @@ async fn read_back(cluster: &Cluster, proxy: &Proxy, path: &str, bytes: &[u8]) {
 async fn fetch(cluster: &Cluster, proxy: &Proxy, path: &str, headers: &[(&str, &str)]) -> Option<(u16, Vec<u8>)> {
     let request = cluster.http.get(format!("{}/read?path={path}", proxy.url)).bearer_auth(&cluster.admin.token);
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-    let answer = request.send().await.ok()?;
-    Some((answer.status().as_u16(), answer.bytes().await.ok()?.to_vec()))
+    let response = request.send().await.ok()?;
+    Some((response.status().as_u16(), response.bytes().await.ok()?.to_vec()))
 }

@@ -16,7 +16,7 @@ fn page(name: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_examples_of_the_page_work_as_they_are_written() {
+async fn documented_examples_work() {
     let mut cluster = Cluster::prepare(&Setup::new(3, 2));
     cluster.start_all();
     cluster.wait_ready().await;
@@ -38,8 +38,8 @@ async fn the_examples_of_the_page_work_as_they_are_written() {
     bash.env("PATH", format!("{binary}:{}", std::env::var("PATH").unwrap_or_default()));
     bash.env("RINGMASTER_PASSWORD", PASSWORD).env("no_proxy", "*");
     let output = bash.output().expect("bash runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stdout));
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{printed}\n{}", String::from_utf8_lossy(&output.stdout));
     assert_eq!(cluster.read(&cluster.admin, 0, "/notes/a.txt").await, Ok(b"second\n".to_vec()));
 }
 
@@ -47,17 +47,17 @@ async fn the_examples_of_the_page_work_as_they_are_written() {
 struct Operation {
     method: reqwest::Method,
     path: String,
-    told: Value,
+    spec: Value,
 }
 
 fn operations(document: &Value) -> Vec<Operation> {
     let paths = document["paths"].as_object().expect("paths").iter();
     let each = paths.flat_map(|(path, item)| {
         let operations = item.as_object().expect("operations").iter();
-        operations.map(|(method, told)| Operation {
+        operations.map(|(method, spec)| Operation {
             method: method.to_uppercase().parse().expect("a method"),
             path: path.clone(),
-            told: told.clone(),
+            spec: spec.clone(),
         })
     });
     each.collect()
@@ -66,10 +66,10 @@ fn operations(document: &Value) -> Vec<Operation> {
 /// The credentials with which an operation is sent.
 #[derive(Clone, Copy)]
 enum Caller<'a> {
-    Nobody,
+    Anonymous,
     User(&'a str),
     /// An access key and its secret.
-    Program(&'a str, &'a str),
+    AccessKey(&'a str, &'a str),
     Member(Identity),
 }
 
@@ -77,7 +77,7 @@ impl Operation {
     /// Sends the operation with its example body and required parameters, and asserts that the response status is
     /// documented.
     async fn send(&self, cluster: &Cluster, caller: Caller<'_>) -> u16 {
-        let parameters = self.told["parameters"].as_array().cloned().unwrap_or_default();
+        let parameters = self.spec["parameters"].as_array().cloned().unwrap_or_default();
         let mut query = Vec::new();
         for parameter in parameters.iter().filter(|parameter| parameter["required"] == true) {
             let length = if parameter["name"] == "blob_id" || parameter["name"] == "content_id" { 32 } else { 64 };
@@ -88,14 +88,16 @@ impl Operation {
         } else if parameters.iter().any(|parameter| parameter["$ref"] == "#/components/parameters/Path") {
             query.push(("path".to_owned(), "/nothing".to_owned()));
         }
-        let content = &self.told["requestBody"]["content"];
+        let content = &self.spec["requestBody"]["content"];
         let example = &content["application/json"]["example"];
         let body = if content.is_null() || example.is_null() { String::new() } else { example.to_string() };
         let base = if self.is_for_members() { cluster.member_url(0) } else { cluster.url(0).to_owned() };
         let client = match caller {
             Caller::Member(identity) => cluster.member(identity),
-            Caller::Nobody | Caller::User(_) | Caller::Program(..) if self.is_for_members() => cluster.stranger(),
-            Caller::Nobody | Caller::User(_) | Caller::Program(..) => cluster.http.clone(),
+            Caller::Anonymous | Caller::User(_) | Caller::AccessKey(..) if self.is_for_members() => {
+                cluster.unauthenticated_client()
+            }
+            Caller::Anonymous | Caller::User(_) | Caller::AccessKey(..) => cluster.http.clone(),
         };
         let path = self.path.replace("{access_key}", &"0".repeat(32)).replace("{folder}/{file}", "app/main.js");
         let mut request = client.request(self.method.clone(), format!("{base}{path}")).query(&query).body(body);
@@ -104,22 +106,22 @@ impl Operation {
         }
         request = match caller {
             Caller::User(token) => request.bearer_auth(token),
-            Caller::Program(access_key, secret_key) => request.basic_auth(access_key, Some(secret_key)),
-            Caller::Nobody | Caller::Member(_) => request,
+            Caller::AccessKey(access_key, secret_key) => request.basic_auth(access_key, Some(secret_key)),
+            Caller::Anonymous | Caller::Member(_) => request,
         };
-        let answer = request.send().await.expect("an answer");
-        let status = answer.status().as_u16();
-        assert!(self.told["responses"].get(status.to_string()).is_some(), "{}: {status} is not told", self.name());
+        let response = request.send().await.expect("an answer");
+        let status = response.status().as_u16();
+        assert!(self.spec["responses"].get(status.to_string()).is_some(), "{}: {status} is not told", self.name());
         if status >= 400 {
-            assert_eq!(answer.headers()["content-type"], "application/problem+json", "{}: {status}", self.name());
+            assert_eq!(response.headers()["content-type"], "application/problem+json", "{}: {status}", self.name());
         }
-        assert!(answer.headers().contains_key("x-request-id"), "{}: {status}", self.name());
+        assert!(response.headers().contains_key("x-request-id"), "{}: {status}", self.name());
         status
     }
 
     /// Whether the operation is served at the member port.
     fn is_for_members(&self) -> bool {
-        self.told.get("servers").is_some()
+        self.spec.get("servers").is_some()
     }
 
     fn name(&self) -> String {
@@ -128,19 +130,19 @@ impl Operation {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_call_and_how_it_is_answered_is_as_the_document_says() {
+async fn access_rules_and_responses_match_openapi() {
     let cluster = Cluster::start(1, 1).await;
     let user = cluster.user("bob").await;
-    let made = cluster.post(&user, 0, "/keys", &json!({"name": "a program", "permission": "write"})).await.1;
-    let half = |of: &str| made[of].as_str().expect("text");
+    let created = cluster.post(&user, 0, "/keys", &json!({"name": "a program", "permission": "write"})).await.1;
+    let field = |of: &str| created[of].as_str().expect("text");
     let document: Value = serde_json::from_str(&page("openapi.json")).expect("JSON");
     let operations = operations(&document);
     assert!(operations.len() > 40, "the operations were not found");
     let mut for_programs = Vec::new();
     for operation in operations.iter().filter(|operation| operation.path != "/logout") {
         let name = operation.name();
-        let without = operation.send(&cluster, Caller::Nobody).await;
-        let security = &operation.told["security"][0];
+        let without = operation.send(&cluster, Caller::Anonymous).await;
+        let security = &operation.spec["security"][0];
         if security.is_null() {
             let names_one =
                 operation.path == "/login" || ["/link/", "/oidc/"].iter().any(|it| operation.path.starts_with(it));
@@ -160,9 +162,9 @@ async fn who_may_call_and_how_it_is_answered_is_as_the_document_says() {
             continue;
         }
         assert_eq!(by_user == 403, operation.path.starts_with("/admin/"), "{name} by a user: {by_user}");
-        let by_program = operation.send(&cluster, Caller::Program(half("access_key"), half("secret_key"))).await;
+        let by_program = operation.send(&cluster, Caller::AccessKey(field("access_key"), field("secret_key"))).await;
         let may =
-            operation.told["security"].as_array().is_some_and(|ways| ways.iter().any(|way| !way["key"].is_null()));
+            operation.spec["security"].as_array().is_some_and(|ways| ways.iter().any(|way| !way["key"].is_null()));
         if (by_program == 403) == may {
             for_programs.push(format!("{name} by a program: {by_program}"));
         }
@@ -179,17 +181,17 @@ async fn who_may_call_and_how_it_is_answered_is_as_the_document_says() {
         let url = format!("{base}{path}");
         let patched = operations.iter().any(|operation| operation.path == *path && operation.method == "PATCH");
         let other = if patched { reqwest::Method::PUT } else { reqwest::Method::PATCH };
-        let answer = client.request(other, url).send().await.expect("an answer");
-        assert_eq!(answer.status(), 405, "{path}");
-        let allow = answer.headers()["allow"].to_str().expect("a list").to_owned();
-        let told = operations.iter().filter(|operation| operation.path == *path && operation.method != "HEAD");
-        let mut told: Vec<&str> = told.map(|operation| operation.method.as_str()).collect();
+        let response = client.request(other, url).send().await.expect("an answer");
+        assert_eq!(response.status(), 405, "{path}");
+        let allow = response.headers()["allow"].to_str().expect("a list").to_owned();
+        let spec = operations.iter().filter(|operation| operation.path == *path && operation.method != "HEAD");
+        let mut spec: Vec<&str> = spec.map(|operation| operation.method.as_str()).collect();
         let mut allowed: Vec<&str> = allow.split(", ").filter(|method| *method != "HEAD").collect();
-        told.sort_unstable();
+        spec.sort_unstable();
         allowed.sort_unstable();
-        assert_eq!(told, allowed, "{path}");
+        assert_eq!(spec, allowed, "{path}");
     }
-    let (status, answer) = cluster.get(0, "/no-such-call").await;
-    assert_eq!((status, answer["code"].as_str()), (404, Some("not_found")));
-    assert!(answer["detail"].as_str().is_some_and(|detail| detail.contains("docs/use/http-api.md")), "{answer}");
+    let (status, response) = cluster.get(0, "/no-such-call").await;
+    assert_eq!((status, response["code"].as_str()), (404, Some("not_found")));
+    assert!(response["detail"].as_str().is_some_and(|detail| detail.contains("docs/use/http-api.md")), "{response}");
 }

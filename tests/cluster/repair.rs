@@ -9,7 +9,7 @@ use crate::large::from_environment;
 use ringmaster_harness::{Cluster, Setup, User, noise, sha256, until};
 
 /// A setup in which failure detection, repair rounds and garbage collection take seconds instead of minutes.
-pub(crate) fn brisk(nodes: usize, servers: usize) -> Setup {
+pub(crate) fn fast_repair(nodes: usize, servers: usize) -> Setup {
     Setup::new(nodes, servers)
         .with("RINGMASTER__DETECTION__HEARTBEAT", "200ms")
         .with("RINGMASTER__DETECTION__DEAD_AFTER", "1s")
@@ -25,8 +25,8 @@ pub(crate) async fn fill(cluster: &Cluster, name: &str, files: usize) {
     for number in 0..files {
         let bytes = noise(number as u64, 20_000 + number);
         let call = format!("/write?path=/{name}{number}");
-        let (status, answer) = cluster.put(&cluster.admin, 0, &call, bytes, &[]).await;
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) = cluster.put(&cluster.admin, 0, &call, bytes, &[]).await;
+        assert_eq!(status, 201, "{response}");
     }
 }
 
@@ -48,15 +48,15 @@ async fn total(cluster: &Cluster, metric: &str) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_any_single_death_everything_has_two_copies_again() {
-    let mut cluster = Cluster::set_up(brisk(3, 4).with_short_grace_periods()).await;
+    let mut cluster = Cluster::set_up(fast_repair(3, 4).with_short_grace_periods()).await;
     fill(&cluster, "f", 40).await;
     for dead in 0..4 {
         cluster.servers[dead].kill();
         cluster.wait_state(dead, "down").await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
         cluster.servers[dead].start();
         cluster.wait_state(dead, "up").await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
     }
     expect_files(&cluster, "f", 40).await;
     cluster.wait_no_orphans(&cluster.admin).await;
@@ -64,8 +64,8 @@ async fn after_any_single_death_everything_has_two_copies_again() {
 
 /// This holds regardless of how long the server was away.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_returning_server_holds_counts_without_being_copied_or_read() {
-    let mut cluster = Cluster::set_up(brisk(1, 2).without_grace_periods()).await;
+async fn returning_servers_copies_count_without_being_copied_or_read() {
+    let mut cluster = Cluster::set_up(fast_repair(1, 2).without_grace_periods()).await;
     fill(&cluster, "f", 30).await;
     cluster.servers[0].kill();
     cluster.wait_state(0, "down").await;
@@ -77,7 +77,7 @@ async fn what_a_returning_server_holds_counts_without_being_copied_or_read() {
     expect_files(&cluster, "f", 30).await;
     cluster.servers[0].start();
     cluster.wait_state(0, "up").await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     assert_eq!(cluster.metric(0, "ringmaster_repair_bytes_total").await, 0);
     assert_eq!(cluster.metric(0, "ringmaster_repair_verified_total").await, 0);
     assert_eq!(cluster.ring_row(0).await["epoch"], 1);
@@ -85,9 +85,9 @@ async fn what_a_returning_server_holds_counts_without_being_copied_or_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn file_servers_whose_restart_is_announced_come_back_as_they_were() {
+async fn announced_restart_causes_no_repair() {
     // Without grace periods only the announcement can hold back repair.
-    let mut cluster = Cluster::set_up(brisk(3, 3).without_grace_periods().without_file_cache()).await;
+    let mut cluster = Cluster::set_up(fast_repair(3, 3).without_grace_periods().without_file_cache()).await;
     fill(&cluster, "f", 30).await;
     let disks = cluster.blobs_on_disks();
     let rounds = async |cluster: &Cluster| total(cluster, "ringmaster_repair_round_seconds_count").await;
@@ -105,7 +105,7 @@ async fn file_servers_whose_restart_is_announced_come_back_as_they_were() {
         let row = cluster.ring_row(at).await;
         assert_eq!((&row["epoch"], &row["stale"], &row["awaited_ms"]), (&json!(1), &json!(0), &json!(null)), "{row}");
     }
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     for count in ["ringmaster_repair_copies_total", "ringmaster_repair_verified_total"] {
         assert_eq!(total(&cluster, count).await, 0, "{count}");
     }
@@ -115,13 +115,13 @@ async fn file_servers_whose_restart_is_announced_come_back_as_they_were() {
     admin_post(&cluster, "/admin/restart", json!({"server_id": server_id, "within_ms": 3_000})).await;
     cluster.servers[0].kill();
     cluster.wait_state(0, "down").await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     assert!(total(&cluster, "ringmaster_repair_copies_total").await > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_return_in_the_middle_of_the_repair_of_its_own_death_neither_loses_nor_doubles() {
-    let setup = brisk(3, 4).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "300KiB");
+async fn server_returning_during_repair_neither_loses_nor_duplicates_copies() {
+    let setup = fast_repair(3, 4).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "300KiB");
     let mut cluster = Cluster::set_up(setup).await;
     fill(&cluster, "f", 80).await;
     cluster.servers[1].kill();
@@ -129,7 +129,7 @@ async fn a_return_in_the_middle_of_the_repair_of_its_own_death_neither_loses_nor
     until("some files are repaired", async || total(&cluster, "ringmaster_repair_copies_total").await >= 5).await;
     cluster.servers[1].start();
     cluster.wait_state(1, "up").await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     expect_files(&cluster, "f", 80).await;
     cluster.wait_no_orphans(&cluster.admin).await;
     assert_eq!(cluster.blobs_on_disks().len(), 160, "two copies of each of 80 files, and nothing else");
@@ -137,7 +137,7 @@ async fn a_return_in_the_middle_of_the_repair_of_its_own_death_neither_loses_nor
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_neighbours_die_and_their_files_wait_for_them() {
-    let mut cluster = Cluster::set_up(brisk(3, 4).with_short_grace_periods().without_file_cache()).await;
+    let mut cluster = Cluster::set_up(fast_repair(3, 4).with_short_grace_periods().without_file_cache()).await;
     fill(&cluster, "f", 40).await;
     let positions = cluster.positions().await;
     let order = cluster.get(0, "/ring").await.1["order"].clone();
@@ -172,7 +172,7 @@ async fn two_neighbours_die_and_their_files_wait_for_them() {
     for back in neighbours.into_iter().rev() {
         cluster.servers[back].start();
         cluster.wait_state(back, "up").await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
         expect_files(&cluster, "f", 40).await;
     }
     cluster.wait_no_orphans(&cluster.admin).await;
@@ -182,8 +182,8 @@ async fn two_neighbours_die_and_their_files_wait_for_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn updates_race_with_repairs_of_the_same_files() {
     const FILES: u64 = 10;
-    let mut cluster = Cluster::set_up(brisk(3, 4).without_grace_periods()).await;
-    cluster.keep_nothing().await;
+    let mut cluster = Cluster::set_up(fast_repair(3, 4).without_grace_periods()).await;
+    cluster.disable_retention().await;
     fill(&cluster, "f", FILES as usize).await;
     let done = Arc::new(AtomicU64::new(0));
     let stop = Arc::new(AtomicBool::new(false));
@@ -196,12 +196,12 @@ async fn updates_race_with_repairs_of_the_same_files() {
                 while !stop.load(Ordering::Relaxed) {
                     let bytes = noise(1000 * number + version, 5_000);
                     let call = format!("{url}/update?path=/f{number}");
-                    let answer = http.put(call).bearer_auth(&user.token).body(bytes).send().await.expect("an answer");
-                    let status = answer.status();
+                    let response = http.put(call).bearer_auth(&user.token).body(bytes).send().await.expect("an answer");
+                    let status = response.status();
                     assert!(
                         status.is_success(),
                         "update {version} of file {number}: {status} {:?}",
-                        answer.text().await
+                        response.text().await
                     );
                     version += 1;
                     done.fetch_add(1, Ordering::Relaxed);
@@ -225,7 +225,7 @@ async fn updates_race_with_repairs_of_the_same_files() {
     for writer in writers {
         newest.push(writer.await.expect("no update failed"));
     }
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     for (number, seed) in newest {
         let bytes = cluster.read(&cluster.admin, 0, &format!("/f{number}")).await.expect("it is readable");
         assert_eq!(sha256(&bytes), sha256(&noise(seed, 5_000)), "file {number} is at its newest version");
@@ -237,28 +237,28 @@ async fn updates_race_with_repairs_of_the_same_files() {
 pub(crate) async fn admin_post(cluster: &Cluster, call: &str, body: serde_json::Value) {
     let admin: User = cluster.admin.clone();
     let at = (0..cluster.nodes.len()).find(|at| cluster.nodes[*at].is_started()).expect("a node runs");
-    let (status, answer) = cluster.post(&admin, at, call, &body).await;
-    assert!((200..300).contains(&status), "{call}: {status} {answer}");
+    let (status, response) = cluster.post(&admin, at, call, &body).await;
+    assert!((200..300).contains(&status), "{call}: {status} {response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_number_of_copies_is_changed_on_a_running_cluster() {
-    let mut cluster = Cluster::set_up(brisk(3, 4).with_short_grace_periods().without_file_cache()).await;
+    let mut cluster = Cluster::set_up(fast_repair(3, 4).with_short_grace_periods().without_file_cache()).await;
     fill(&cluster, "f", 30).await;
     for copies in [4, 1, 3, 2] {
         admin_post(&cluster, "/admin/policy", json!({"copies": copies})).await;
-        cluster.wait_whole(&cluster.admin, copies).await;
+        cluster.wait_fully_replicated(&cluster.admin, copies).await;
         cluster.wait_no_orphans(&cluster.admin).await;
         expect_files(&cluster, "f", 30).await;
     }
     // One copy on each of the four servers.
     admin_post(&cluster, "/admin/policy", json!({"copies": 4})).await;
-    cluster.wait_whole(&cluster.admin, 4).await;
+    cluster.wait_fully_replicated(&cluster.admin, 4).await;
     // Lowering the count during a failure removes no surviving copy before that is safe.
     cluster.servers[2].kill();
     admin_post(&cluster, "/admin/policy", json!({"copies": 2})).await;
     cluster.wait_state(2, "down").await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     cluster.servers[2].start();
     cluster.wait_state(2, "up").await;
     cluster.wait_no_orphans(&cluster.admin).await;
@@ -267,7 +267,7 @@ async fn the_number_of_copies_is_changed_on_a_running_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_is_drained_and_removed_and_a_new_one_takes_its_share() {
-    let mut cluster = Cluster::set_up(brisk(3, 4)).await;
+    let mut cluster = Cluster::set_up(fast_repair(3, 4)).await;
     cluster.servers[3].kill();
     cluster.wait_state(3, "down").await;
     fill(&cluster, "f", 60).await;
@@ -302,7 +302,7 @@ async fn a_server_is_drained_and_removed_and_a_new_one_takes_its_share() {
         row["state"] == "draining" && row["drained"] == true
     })
     .await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     cluster.wait_no_orphans(&cluster.admin).await;
     // The server stops for maintenance and returns normally.
     cluster.servers[1].kill();
@@ -315,6 +315,6 @@ async fn a_server_is_drained_and_removed_and_a_new_one_takes_its_share() {
     cluster.wait_state(1, "down").await;
     admin_post(&cluster, "/admin/remove", json!({"server_id": drained})).await;
     assert!(cluster.ring_row(1).await.is_null(), "it is forgotten");
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     expect_files(&cluster, "f", 60).await;
 }

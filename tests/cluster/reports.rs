@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use ringmaster_harness::{Cluster, files_below, noise, until};
 
 /// A file with copies on two servers, and where its primary is.
-struct Stored {
+struct StoredFile {
     blob_id: String,
     /// The primary's position, id and epoch.
     at: usize,
@@ -17,7 +17,7 @@ struct Stored {
     bytes: Vec<u8>,
 }
 
-async fn store(cluster: &Cluster, path: &str) -> Stored {
+async fn store(cluster: &Cluster, path: &str) -> StoredFile {
     let bytes = noise(7, 300_000);
     let call = format!("/write?path={path}");
     let headers = [("ringmaster-routing", "forward")];
@@ -31,10 +31,10 @@ async fn store(cluster: &Cluster, path: &str) -> Stored {
     let sha256 = written["sha256"].as_str().expect("a digest");
     let found = cluster.blobs_on_disks().into_iter().find(|(on, _, digest)| *on == at && digest == sha256);
     let blob_id = found.expect("the blob is on the disk").1;
-    Stored { blob_id, at, server_id, epoch: server["epoch"].as_u64().expect("an epoch"), bytes }
+    StoredFile { blob_id, at, server_id, epoch: server["epoch"].as_u64().expect("an epoch"), bytes }
 }
 
-impl Stored {
+impl StoredFile {
     fn file(&self, cluster: &Cluster) -> PathBuf {
         let files = files_below(&cluster.servers[self.at].data.join("blobs"));
         files.into_iter().find(|file| file.file_name().is_some_and(|name| *name == *self.blob_id)).expect("the blob")
@@ -62,8 +62,8 @@ async fn report(cluster: &Cluster, body: &Value) -> (u16, Value) {
     let at = server.and_then(|server| cluster.servers.iter().position(|process| server["url"] == process.url));
     let at = at.unwrap_or(0);
     let request = cluster.as_server(at).post(format!("{}/inventory", cluster.member_url(0))).json(body);
-    let answer = request.send().await.expect("an answer");
-    (answer.status().as_u16(), answer.json().await.expect("JSON"))
+    let response = request.send().await.expect("an answer");
+    (response.status().as_u16(), response.json().await.expect("JSON"))
 }
 
 async fn damaged(cluster: &Cluster) -> u64 {
@@ -75,26 +75,26 @@ async fn damaged(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_a_report_lacks_is_asked_for_before_it_is_believed_missing() {
+async fn copy_absent_from_an_inventory_is_probed_before_it_counts_as_missing() {
     let cluster = Cluster::start(1, 2).await;
     let stored = store(&cluster, "/a").await;
-    let (status, answer) = stored.report_absent(&cluster, stored.epoch).await;
-    assert_eq!((status, &answer), (200, &json!({"orphans": 0, "owed": 0})), "it is there");
+    let (status, response) = stored.report_absent(&cluster, stored.epoch).await;
+    assert_eq!((status, &response), (200, &json!({"orphans": 0, "owed": 0})), "it is there");
     assert_eq!(damaged(&cluster).await, 0);
 
-    let (status, answer) = stored.report_absent(&cluster, stored.epoch + 1).await;
-    assert_eq!((status, &answer["code"]), (412, &json!("version_conflict")), "{answer}");
+    let (status, response) = stored.report_absent(&cluster, stored.epoch + 1).await;
+    assert_eq!((status, &response["code"]), (412, &json!("version_conflict")), "{response}");
     let unknown = json!({"server_id": 9, "epoch": 1, "now_wall_ms": 1, "items": []});
     assert_eq!(report(&cluster, &unknown).await.0, 412);
 
     fs::remove_file(stored.file(&cluster)).expect("the blob is gone");
-    let (status, answer) = stored.report_absent(&cluster, stored.epoch).await;
-    assert_eq!((status, &answer["owed"]), (200, &json!(1)), "{answer}");
+    let (status, response) = stored.report_absent(&cluster, stored.epoch).await;
+    assert_eq!((status, &response["owed"]), (200, &json!(1)), "{response}");
     assert_eq!(damaged(&cluster).await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_no_record_names_is_condemned_once_it_is_old() {
+async fn unreferenced_copy_becomes_an_orphan_once_it_is_old() {
     let cluster = Cluster::start(1, 2).await;
     let stored = store(&cluster, "/a").await;
     let stray = |stored_at: u64| {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::admin::out;
-use crate::backup::{back_up, login, quick, restore, unused};
+use crate::backup::{back_up, empty_cluster, fast_setup, login, restore};
 use ringmaster_harness::{Cluster, until};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -19,7 +19,7 @@ fn days(from: &Value, until: &Value) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_nearest_directory_that_says_counts_through_every_node() {
+async fn nearest_directory_setting_applies_at_every_node() {
     let cluster = Cluster::start(3, 2).await;
     let admin = &cluster.admin;
     let bob = cluster.user("bob").await;
@@ -92,8 +92,8 @@ async fn the_nearest_directory_that_says_counts_through_every_node() {
 
 /// Deletes files in a directory whose trash is disabled, while leaders are killed.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_without_a_trash_leaves_no_byte_and_a_repeat_changes_nothing() {
-    let mut cluster = Cluster::set_up(quick(3, 2)).await;
+async fn deletion_without_trash_erases_data_and_is_idempotent() {
+    let mut cluster = Cluster::set_up(fast_setup(3, 2)).await;
     let admin = cluster.admin.clone();
     assert_eq!(cluster.post(&admin, 0, "/admin/policy", &json!({"garbage_linger_ms": 0})).await.0, 200);
     assert_eq!(cluster.put(&admin, 0, "/write?path=/tmp/a", "one", &[]).await.0, 201);
@@ -115,15 +115,18 @@ async fn a_directory_without_a_trash_leaves_no_byte_and_a_repeat_changes_nothing
     cluster.nodes[leader].start();
     cluster.wait_ready_after("its end").await;
 
-    assert_eq!(cluster.insist(&admin, leader, "/delete", &json!({"path": "/tmp", "recursive": true})).await.0, 204);
+    assert_eq!(
+        cluster.post_with_retry(&admin, leader, "/delete", &json!({"path": "/tmp", "recursive": true})).await.0,
+        204
+    );
     assert_eq!(cluster.get(leader, "/trash").await.1["entries"], json!([]));
     until("no byte is left on any disk", async || cluster.blobs_on_disks().is_empty()).await;
     assert_eq!(cluster.get(leader, "/retention/all").await.1, json!({"directories": []}));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_has_it_also_of_what_is_in_the_trash() {
-    let old = Cluster::set_up(quick(1, 2)).await;
+async fn backup_includes_retention_even_of_trashed_directories() {
+    let old = Cluster::set_up(fast_setup(1, 2)).await;
     for path in ["/d/a", "/gone/a"] {
         assert_eq!(old.put(&old.admin, 0, &format!("/write?path={path}"), "one", &[]).await.0, 201);
     }
@@ -134,7 +137,7 @@ async fn a_backup_has_it_also_of_what_is_in_the_trash() {
     assert_eq!(old.post(&old.admin, 0, "/delete", &json!({"path": "/gone", "recursive": true})).await.0, 204);
     let dir = old.dir.path().join("backup");
     back_up(&old, &dir).await;
-    let new = unused(1, 2).await;
+    let new = empty_cluster(1, 2).await;
     let restored = restore(&dir, &new).await;
     assert_eq!((restored.code, &restored.out["retentions"]), (Some(0), &json!(2)), "{}", restored.err);
     let admin = login(&new, "admin").await;
@@ -149,7 +152,7 @@ async fn a_backup_has_it_also_of_what_is_in_the_trash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_line_shows_and_sets_it() {
+async fn cli_shows_and_sets_retention() {
     let cluster = Cluster::start(1, 2).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/d/a", "one", &[]).await.0, 201);
     assert_eq!(out(&cluster, &["retention"], 0), "");

@@ -8,7 +8,7 @@ use rusty_s3::actions::GetObject;
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 use serde_json::Value;
 
-use crate::s3::must;
+use crate::s3::run_ok;
 use ringmaster_harness::{Cluster, ServeProcess, Setup};
 use ringmaster_testkit::packages::from_pypi;
 use ringmaster_testkit::skip::skip;
@@ -32,7 +32,7 @@ async fn run_in(setup: Setup, script: &str, only: &[&str], packages: Option<Path
     command.env("LIFECYCLE_DAY_SECONDS", LIFECYCLE_DAY_SECONDS.to_string());
     command.env("CLI", env!("CARGO_BIN_EXE_ringmaster"));
     command.envs(packages.map(|path| ("PYTHONPATH", path)));
-    must(command).await;
+    run_ok(command).await;
 }
 
 macro_rules! scripts {

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use serde_json::json;
 
-use crate::absence::{fill_quickly, told};
+use crate::absence::{fill_concurrently, server_metric};
 use crate::large::from_environment;
-use crate::repair::{admin_post, brisk};
+use crate::repair::{admin_post, fast_repair};
 use crate::streaming::blocks;
 use ringmaster_harness::{Cluster, DEADLINE, Setup, noise, until, within};
 
@@ -17,7 +17,7 @@ const MIB: u64 = 1024 * 1024;
 /// deadline. `RINGMASTER_TEST_REPAIR_MIB=20480 RINGMASTER_TEST_FILES=1000` is the full size, which has the default
 /// bandwidth and needs 45 GiB of disk.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_file_in_repair_holds_up_no_small_one() {
+async fn repair_of_a_large_file_does_not_block_small_files() {
     let mib = from_environment("RINGMASTER_TEST_REPAIR_MIB", 48);
     let bandwidth = format!("{}KiB", (2 * mib).min(24 * 1024));
     let setup =
@@ -28,7 +28,7 @@ async fn a_large_file_in_repair_holds_up_no_small_one() {
     let body = reqwest::Body::wrap_stream(blocks(mib as usize));
     let (status, large) = cluster.put(&cluster.admin, 0, "/write?path=/large", body, &[]).await;
     assert_eq!(status, 201, "{large}");
-    fill_quickly(&cluster, from_environment("RINGMASTER_TEST_FILES", 100)).await;
+    fill_concurrently(&cluster, from_environment("RINGMASTER_TEST_FILES", 100)).await;
     let dead = cluster.positions().await[&large["replicas"][0]["server_id"].as_u64().expect("an id")];
     cluster.servers[dead].kill();
     cluster.wait_state(dead, "down").await;
@@ -55,7 +55,8 @@ async fn a_large_file_in_repair_holds_up_no_small_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_servers_repair_at_the_same_time_each_at_its_own_rate() {
     const RATE: u64 = 512 * 1024;
-    let setup = brisk(1, 6).with_short_grace_periods().with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", "512KiB");
+    let setup =
+        fast_repair(1, 6).with_short_grace_periods().with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", "512KiB");
     let mut cluster = Cluster::set_up(setup).await;
     admin_post(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
     for number in 0..150 {
@@ -84,14 +85,15 @@ async fn the_servers_repair_at_the_same_time_each_at_its_own_rate() {
 
 /// The repair bandwidth of idle servers is tested in `src/directory/repair/limits.rs`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_is_idle_without_users_however_much_it_repairs() {
-    let mut cluster = Cluster::set_up(brisk(1, 3).with_short_grace_periods()).await;
-    cluster.keep_nothing().await;
+async fn repair_traffic_does_not_count_as_user_load() {
+    let mut cluster = Cluster::set_up(fast_repair(1, 3).with_short_grace_periods()).await;
+    cluster.disable_retention().await;
     // Sizes for batched and for individual transfers.
     let (mut used, sizes) = (0, [4_000, 300_000]);
     let for_users = async |cluster: &Cluster| {
-        let told = join_all((0..3).map(|at| told(cluster, at, "ringmaster_fileserver_user_bytes_total"))).await;
-        told.into_iter().map(Option::unwrap_or_default).collect::<Vec<_>>()
+        let counts =
+            join_all((0..3).map(|at| server_metric(cluster, at, "ringmaster_fileserver_user_bytes_total"))).await;
+        counts.into_iter().map(Option::unwrap_or_default).collect::<Vec<_>>()
     };
     for (number, size) in sizes.into_iter().cycle().take(12).enumerate() {
         let call = format!("/write?path=/{number}");
@@ -104,7 +106,7 @@ async fn a_server_is_idle_without_users_however_much_it_repairs() {
 
     cluster.servers[2].kill();
     cluster.wait_state(2, "down").await;
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     assert_eq!(for_users(&cluster).await[..2], before[..2], "repairs are no users");
     let idle = async || cluster.metric(0, "ringmaster_repair_idle_servers").await;
     until("both are idle", async || idle().await == 2).await;
@@ -135,20 +137,20 @@ async fn heavy_readers_wait_for_the_repair_of_last_copies() {
     // Sizes for batched and for individual transfers.
     for size in [120_000, 200_000] {
         // The cluster's bandwidth makes the repair last for many periods.
-        let setup = brisk(1, 3).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "512KiB");
+        let setup = fast_repair(1, 3).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "512KiB");
         let mut cluster = Cluster::set_up(setup).await;
         for number in 0..100 {
             let call = format!("/write?path=/{number}");
             assert_eq!(cluster.put(&cluster.admin, 0, &call, noise(number, size), &[]).await.0, 201);
         }
-        let stored = join_all((0..3).map(|at| told(&cluster, at, "ringmaster_fileserver_stored_total"))).await;
+        let stored = join_all((0..3).map(|at| server_metric(&cluster, at, "ringmaster_fileserver_stored_total"))).await;
         let fullest = (0..3).max_by_key(|at| stored[*at]).expect("three servers");
         cluster.servers[fullest].kill();
         cluster.wait_state(fullest, "down").await;
         until("a reader has waited", async || {
             read_heavily(&cluster, "/1").await;
-            let waits =
-                [1, 2].map(|next| told(&cluster, (fullest + next) % 3, "ringmaster_fileserver_user_waits_total"));
+            let waits = [1, 2]
+                .map(|next| server_metric(&cluster, (fullest + next) % 3, "ringmaster_fileserver_user_waits_total"));
             join_all(waits).await.into_iter().any(|waits| waits > Some(0))
         })
         .await;

@@ -6,7 +6,7 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum, S3ConditionalPut, S
 use object_store::{ObjectStoreExt as _, RetryConfig, integration};
 use serde_json::json;
 
-use crate::s3::{Key, must};
+use crate::s3::{AccessKey, run_ok};
 use ringmaster_harness::Cluster;
 use ringmaster_testkit::packages::{from_npm, from_pypi};
 use ringmaster_testkit::skip::skip;
@@ -19,22 +19,22 @@ async fn minio_s5cmd_and_the_sdk_for_javascript() {
         Err(why) => return skip("clients of S3", &format!("they could not be fetched: {why}")),
     };
     let cluster = Cluster::start(3, 2).await;
-    let key = Key::make(&cluster, &cluster.user("ada").await).await;
+    let key = AccessKey::create(&cluster, &cluster.user("ada").await).await;
     let path = std::env::var("PATH").unwrap_or_default();
     for (program, script) in [("/usr/bin/python3", "minio_calls.py"), ("/bin/bash", "s5cmd.sh"), ("node", "sdk.mjs")] {
         let mut client = key.client(&cluster, program, script);
         client.env("PYTHONPATH", &python).env("MODULES", &javascript);
         client.env("PATH", format!("{}:{path}", python.join("bin").display()));
-        must(client).await;
+        run_ok(client).await;
     }
 }
 
 /// Runs the integration suite that `object_store` uses against Amazon S3.
 #[tokio::test(flavor = "multi_thread")]
-async fn object_store_finds_what_it_expects_of_s3() {
+async fn object_store_integration_suite_passes() {
     let cluster = Cluster::start(3, 2).await;
     let user = cluster.user("ada").await;
-    let key = Key::make(&cluster, &user).await;
+    let key = AccessKey::create(&cluster, &user).await;
     assert_eq!(cluster.post(&user, 0, "/mkdir", &json!({"path": "/objects"})).await.0, 201);
     let store = |node, bucket: &str, checksum: Option<Checksum>| -> AmazonS3 {
         let mut builder = AmazonS3Builder::new()

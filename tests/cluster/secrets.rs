@@ -17,9 +17,9 @@ use rusty_s3::{Bucket, Credentials, UrlStyle};
 use serde_json::{Value, json};
 
 use crate::admin::out;
-use crate::backup::{back_up, run, text as path, unused};
-use crate::joining::{newcomer, uuid};
-use crate::s3::Key;
+use crate::backup::{back_up, empty_cluster, run, text as path};
+use crate::joining::{new_server, uuid};
+use crate::s3::AccessKey;
 use ringmaster_harness::{Cluster, DEADLINE, Setup, join_token, until, write_secret};
 
 /// Starts a cluster in which each node has its own secret file, as on separate machines.
@@ -51,17 +51,17 @@ fn secret(text: &str) -> ClusterSecret {
 
 /// Background REST and S3 clients, all of whose requests must eventually succeed.
 #[derive(Clone)]
-struct Work {
+struct Workload {
     http: reqwest::Client,
     urls: Vec<String>,
     s3: Vec<String>,
     token: String,
     key: (String, String),
-    ends: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
 }
 
-impl Work {
-    fn at(cluster: &Cluster, key: &Key) -> Self {
+impl Workload {
+    fn new(cluster: &Cluster, key: &AccessKey) -> Self {
         let count = cluster.nodes.len();
         Self {
             http: cluster.http.clone(),
@@ -69,18 +69,18 @@ impl Work {
             s3: (0..count).map(|node| cluster.s3_url(node)).collect(),
             token: cluster.admin.token.clone(),
             key: (key.0.clone(), key.1.clone()),
-            ends: Arc::default(),
+            stop: Arc::default(),
         }
     }
 
     /// Sends a request, and retries at the next node after a connection failure, 503 or 504.
-    async fn sent(&self, node: usize, request: impl Fn(usize) -> RequestBuilder) -> String {
+    async fn send_with_retries(&self, node: usize, request: impl Fn(usize) -> RequestBuilder) -> String {
         let begun = Instant::now();
         let mut at = node % self.urls.len();
         loop {
-            if let Ok(answer) = request(at).timeout(Duration::from_secs(30)).send().await {
-                let status = answer.status().as_u16();
-                match answer.text().await {
+            if let Ok(response) = request(at).timeout(Duration::from_secs(30)).send().await {
+                let status = response.status().as_u16();
+                match response.text().await {
                     Ok(text) if matches!(status, 200 | 201) => return text,
                     text => assert!(matches!(status, 200 | 503 | 504), "{status} {text:?}"),
                 }
@@ -93,35 +93,35 @@ impl Work {
 
     /// Writes and locks files over REST. Each request is repeated at another node and must give the same result,
     /// including the lock token, which derives from the idempotency key.
-    async fn writes(self) -> usize {
+    async fn run_rest(self) -> usize {
         let mut turn = 0;
-        while !self.ends.load(Ordering::Relaxed) {
-            let named = |request: RequestBuilder, of: &str| {
+        while !self.stop.load(Ordering::Relaxed) {
+            let with_key = |request: RequestBuilder, of: &str| {
                 request.bearer_auth(&self.token).header("Idempotency-Key", format!("{of}-{turn}"))
             };
             let write = |node: usize| {
                 let url = format!("{}/write?path=/written/{turn}", self.urls[node]);
-                named(self.http.put(url), "write").body(turn.to_string())
+                with_key(self.http.put(url), "write").body(turn.to_string())
             };
             let lock = |node: usize| {
                 let path = format!("/written/{turn}");
-                named(self.http.post(format!("{}/lock", self.urls[node])), "lock").json(&json!({"path": path}))
+                with_key(self.http.post(format!("{}/lock", self.urls[node])), "lock").json(&json!({"path": path}))
             };
             let id = |text: String| serde_json::from_str::<Value>(&text).expect("JSON")["file_id"].clone();
-            let first = id(self.sent(turn, write).await);
-            let locked = self.sent(turn, lock).await;
+            let first = id(self.send_with_retries(turn, write).await);
+            let locked = self.send_with_retries(turn, lock).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
-            assert_eq!(id(self.sent(turn + 1, write).await), first);
-            assert_eq!(self.sent(turn + 2, lock).await, locked);
+            assert_eq!(id(self.send_with_retries(turn + 1, write).await), first);
+            assert_eq!(self.send_with_retries(turn + 2, lock).await, locked);
             turn += 1;
         }
         turn
     }
 
     /// Writes and reads objects over S3 with an access key.
-    async fn signs(self) -> usize {
+    async fn run_s3(self) -> usize {
         let mut turn = 0;
-        while !self.ends.load(Ordering::Relaxed) {
+        while !self.stop.load(Ordering::Relaxed) {
             let body = format!("object {turn}");
             self.object(turn, Some(&body)).await;
             assert_eq!(self.object(turn, None).await, body);
@@ -144,36 +144,37 @@ impl Work {
                 None => self.http.get(GetObject::new(&bucket, Some(&credentials), &name).sign(signed_for)),
             }
         };
-        self.sent(turn, request).await
+        self.send_with_retries(turn, request).await
     }
 }
 
 /// The number of keys currently in a node's secret file.
-fn keys(cluster: &Cluster, at: usize) -> usize {
+fn key_count(cluster: &Cluster, at: usize) -> usize {
     text(cluster, at).lines().count()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
+async fn rotation_under_load_survives_a_leader_kill() {
     let mut cluster = cluster(Setup::new(3, 3)).await;
     let old = cluster.secret.clone();
     assert_eq!(cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/held", "held", &[]).await.0, 201);
-    let (status, lock) = cluster.insist(&cluster.admin, 1, "/lock", &json!({"path": "/held", "ttl_ms": 600_000})).await;
+    let (status, lock) =
+        cluster.post_with_retry(&cluster.admin, 1, "/lock", &json!({"path": "/held", "ttl_ms": 600_000})).await;
     assert_eq!(status, 200, "{lock}");
-    let key = Key::make(&cluster, &cluster.admin).await;
+    let key = AccessKey::create(&cluster, &cluster.admin).await;
     let (operator, member) = (cluster.member(Identity::Operator), cluster.to_server(Identity::LockService, 0));
     operator.get(format!("{}/restore", cluster.member_url(0))).send().await.expect("it is believed");
 
-    let work = Work::at(&cluster, &key);
-    let working = [tokio::spawn(work.clone().writes()), tokio::spawn(work.clone().signs())];
+    let work = Workload::new(&cluster, &key);
+    let working = [tokio::spawn(work.clone().run_rest()), tokio::spawn(work.clone().run_s3())];
     let mut rotating = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(["--timeout", "60s", "key-rotate"])
         .env("RINGMASTER_URL", work.urls.join(","))
         .env("RINGMASTER_TOKEN", &work.token)
         .spawn()
         .expect("the binary runs");
-    until("it is under way", async || (0..3).any(|at| keys(&cluster, at) > 1)).await;
+    until("it is under way", async || (0..3).any(|at| key_count(&cluster, at) > 1)).await;
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
     cluster.servers[1].kill();
@@ -183,7 +184,7 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
     cluster.servers[1].start();
     let ended = tokio::task::spawn_blocking(move || rotating.wait()).await.expect("waited for");
     assert!(ended.expect("its status is known").success());
-    work.ends.store(true, Ordering::Relaxed);
+    work.stop.store(true, Ordering::Relaxed);
     for working in working {
         let turns = working.await.expect("no request has failed");
         assert!(turns > 5, "{turns}");
@@ -191,31 +192,34 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
 
     // Every node has the same single new key.
     let new = text(&cluster, 0);
-    assert!(new.trim() != old && keys(&cluster, 0) == 1);
+    assert!(new.trim() != old && key_count(&cluster, 0) == 1);
     for at in 0..3 {
         assert_eq!(text(&cluster, at), new);
         assert_eq!(fs::metadata(file(&cluster, at)).expect("there").mode() & 0o777, 0o600);
         until("nothing is left to be done", async || {
-            let (status, said) = cluster.get(at, "/cluster").await;
-            status == 200 && said["secret_change"].is_null()
+            let (status, reply) = cluster.get(at, "/cluster").await;
+            status == 200 && reply["secret_change"].is_null()
         })
         .await;
     }
     let renewed = json!({"path": "/held", "lock_token": lock["lock_token"]});
-    let (status, said) = cluster.insist(&cluster.admin, 2, "/renew", &renewed).await;
-    assert_eq!(status, 200, "the lock holds: {said}");
-    let told = cluster.get(0, "/admin/audit").await.1.to_string();
-    assert!(told.contains("secret.rotate"), "{told}");
+    let (status, reply) = cluster.post_with_retry(&cluster.admin, 2, "/renew", &renewed).await;
+    assert_eq!(status, 200, "the lock holds: {reply}");
+    let reported = cluster.get(0, "/admin/audit").await.1.to_string();
+    assert!(reported.contains("secret.rotate"), "{reported}");
 
     // The old secret is rejected on both existing and new connections.
     for at in 0..3 {
-        let sent = operator.get(format!("{}/restore", cluster.member_url(at))).send().await;
-        assert!(sent.is_err() || sent.is_ok_and(|answer| answer.status().as_u16() == 401), "node {at}");
+        let send_with_retries = operator.get(format!("{}/restore", cluster.member_url(at))).send().await;
+        assert!(
+            send_with_retries.is_err() || send_with_retries.is_ok_and(|response| response.status().as_u16() == 401),
+            "node {at}"
+        );
         let node = cluster.member(Identity::Directory(ringmaster::domain::NodeId(1)));
         node.get(format!("{}/restore", cluster.member_url(at))).send().await.expect_err("as a node of the old secret");
     }
     member.get(format!("{}/blobs", cluster.servers[0].url)).send().await.expect_err("nor at a file server");
-    let mut late = newcomer(&cluster, "late", join_token(&secret(&old), None).as_str());
+    let mut late = new_server(&cluster, "late", join_token(&secret(&old), None).as_str());
     late.start();
     until("an old join token lets nobody in", async || late.log_text().contains("another cluster secret")).await;
     late.kill();
@@ -227,9 +231,9 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
     cluster.wait_ready().await;
     cluster.wait_for_servers(3).await;
     assert_eq!(cluster.read(&cluster.admin, 1, "/held").await, Ok(b"held".to_vec()));
-    assert_eq!(Work::at(&cluster, &key).object(0, None).await, "object 0");
+    assert_eq!(Workload::new(&cluster, &key).object(0, None).await, "object 0");
     let token = join_token(&secret(&cluster.secret), None);
-    let mut fourth = newcomer(&cluster, "fourth", token.as_str());
+    let mut fourth = new_server(&cluster, "fourth", token.as_str());
     fourth.start();
     cluster.servers.push(fourth);
     cluster.wait_for_servers(4).await;
@@ -237,22 +241,22 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
 
 /// For read-only secret files: append the new key, move it to the top, then remove the old key.
 #[tokio::test(flavor = "multi_thread")]
-async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
+async fn manual_rotation_takes_three_edits_per_file() {
     // Each read must show that the file servers accept the current keys.
     let cluster = cluster(Setup::new(3, 2).without_file_cache()).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", "bytes", &[]).await.0, 201);
     assert_eq!(cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
-    let key = Key::make(&cluster, &cluster.admin).await;
+    let key = AccessKey::create(&cluster, &cluster.admin).await;
     let (old, new) = (cluster.secret.clone(), "5a".repeat(32));
     let operator = cluster.member(Identity::Operator);
-    let asked = async |at: usize| {
-        let sent = operator.get(format!("{}/restore", cluster.member_url(at))).send().await;
-        sent.expect("on the connection that is there").status().as_u16()
+    let request = async |at: usize| {
+        let send_with_retries = operator.get(format!("{}/restore", cluster.member_url(at))).send().await;
+        send_with_retries.expect("on the connection that is there").status().as_u16()
     };
     write_secret(&file(&cluster, 0), &format!("{old}\n{new}\n"));
     until("status says that somebody is at it, and who has other keys", async || {
-        let said = out(&cluster, &["--url", cluster.url(0), "cluster", "status"], 0);
-        said.contains("manually") && said.contains("has different keys")
+        let reply = out(&cluster, &["--url", cluster.url(0), "cluster", "status"], 0);
+        reply.contains("manually") && reply.contains("has different keys")
     })
     .await;
     for text in [format!("{old}\n{new}\n"), format!("{new}\n{old}\n"), format!("{new}\n")] {
@@ -269,11 +273,11 @@ async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
                 }
             })
             .await;
-            assert_eq!(asked(at).await, if names.len() > 1 { 200 } else { 401 }, "by the old secret");
+            assert_eq!(request(at).await, if names.len() > 1 { 200 } else { 401 }, "by the old secret");
         }
         assert_eq!(cluster.read(&cluster.admin, 1, "/f").await, Ok(b"bytes".to_vec()));
     }
-    Work::at(&cluster, &key).object(1, Some("by the key from before")).await;
+    Workload::new(&cluster, &key).object(1, Some("by the key from before")).await;
     cluster.wait_for_servers(2).await;
 
     // An invalid secret file is ignored.
@@ -283,10 +287,10 @@ async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
+async fn rotation_after_a_theft_revokes_all_derived_credentials() {
     let mut cluster = cluster(Setup::new(3, 2)).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", "bytes", &[]).await.0, 201);
-    let key = Key::make(&cluster, &cluster.admin).await;
+    let key = AccessKey::create(&cluster, &cluster.admin).await;
     let (status, invite) = cluster.post(&cluster.admin, 0, "/admin/invites", &json!({})).await;
     assert_eq!(status, 201, "{invite}");
     let (status, reset) = cluster.post(&cluster.admin, 0, "/admin/users", &json!({"username": "eve"})).await;
@@ -301,8 +305,8 @@ async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
     cluster.servers[0].kill();
 
     let own = file(&cluster, 0).to_str().expect("text").to_owned();
-    let said = out(&cluster, &["key-rotate", "--stolen", "--secret-file", &own], 0);
-    assert!(said.contains("Copy this file"), "{said}");
+    let reply = out(&cluster, &["key-rotate", "--stolen", "--secret-file", &own], 0);
+    assert!(reply.contains("Copy this file"), "{reply}");
     fs::copy(&own, file(&cluster, 1)).expect("brought");
     cluster.secret = text(&cluster, 0).lines().next().expect("a key").to_owned();
     for at in 0..2 {
@@ -336,15 +340,15 @@ async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn access_keys_of_a_backup_hold_where_the_secret_of_then_is_given() {
+async fn restored_access_keys_work_if_the_old_secret_is_supplied() {
     let old = Cluster::start(1, 1).await;
     assert_eq!(old.post(&old.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
-    let key = Key::make(&old, &old.admin).await;
+    let key = AccessKey::create(&old, &old.admin).await;
     let dir = old.dir.path().join("backup");
     back_up(&old, &dir).await;
     let secret_file = old.dir.path().join("cluster.secret");
     for given in [false, true] {
-        let mut new = unused(1, 1).await;
+        let mut new = empty_cluster(1, 1).await;
         let mut args = vec!["restore", path(&dir), "--config", path(&new.nodes[0].config)];
         if given {
             args.extend(["--old-secret-file", path(&secret_file)]);

@@ -78,22 +78,22 @@ cat "$3" | put file "$@" -T -
 cat "$3" | put generator "$@" -T - -H Expect:
 cat "$3" | put form "$@" -F 'file=@-'
 "#;
-    everywhere("curl", &["bash", "-c", script, "bash"]).await;
+    check_at_every_node("curl", &["bash", "-c", script, "bash"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn httpx_with_an_open_file() {
-    everywhere("httpx", &[&python("httpx"), "-c", HTTPX]).await;
+    check_at_every_node("httpx", &[&python("httpx"), "-c", HTTPX]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_with_an_open_file() {
-    everywhere("requests", &[&python("requests"), "-c", REQUESTS]).await;
+    check_at_every_node("requests", &[&python("requests"), "-c", REQUESTS]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fetch_with_a_buffer() {
-    everywhere("fetch", &["node", "-e", NODE]).await;
+    check_at_every_node("fetch", &["node", "-e", NODE]).await;
 }
 
 /// Name, headers, and whether a follower redirects it.
@@ -101,7 +101,7 @@ type Case<'a> = (&'a str, &'a [(&'a str, &'a str)], bool);
 
 /// A client is redirected if it asks for that, or if it sends `Expect: 100-continue` directly to the node.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_redirected() {
+async fn redirects_only_clients_that_wait_or_opt_in() {
     let cluster = Cluster::start(3, 2).await;
     let (waits, asks, declines) =
         (("Expect", "100-continue"), ("Ringmaster-Routing", "redirect"), ("Ringmaster-Routing", "forward"));
@@ -123,7 +123,7 @@ async fn who_is_redirected() {
             for (name, headers, redirected) in cases {
                 let mut tries = 0;
                 // Retries if the leader changed meanwhile.
-                let (leader, answer) = loop {
+                let (leader, response) = loop {
                     let leader = cluster.leader().await;
                     tries += 1;
                     let request = http.put(format!("{}/write?path=/{name}/{at}-{size}-{tries}", cluster.url(at)));
@@ -132,22 +132,22 @@ async fn who_is_redirected() {
                     // that is sent at once can fail before the response is read.
                     let must_wait = redirected && at != leader && headers.iter().any(|(name, _)| *name == "Expect");
                     let request = if must_wait && size > 0 {
-                        request.header("Content-Length", size).body(held_back(bytes.clone()))
+                        request.header("Content-Length", size).body(delayed_body(bytes.clone()))
                     } else {
                         request.body(bytes.clone())
                     };
                     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-                    let answer = request.send().await.expect("an answer");
+                    let response = request.send().await.expect("an answer");
                     if cluster.leader().await == leader {
-                        break (leader, answer);
+                        break (leader, response);
                     }
                     assert!(tries < 10, "the leader goes on changing");
                 };
                 let expected =
                     if redirected && at != leader { StatusCode::TEMPORARY_REDIRECT } else { StatusCode::CREATED };
-                assert_eq!(answer.status(), expected, "{name} at node {at}, {size} bytes");
+                assert_eq!(response.status(), expected, "{name} at node {at}, {size} bytes");
                 if expected == StatusCode::TEMPORARY_REDIRECT {
-                    let location = answer.headers()["location"].to_str().expect("text");
+                    let location = response.headers()["location"].to_str().expect("text");
                     assert!(location.starts_with(cluster.url(leader)), "{location}");
                 }
             }
@@ -156,7 +156,7 @@ async fn who_is_redirected() {
 }
 
 /// A body that is sent only if no response has come for a while, as curl does after `Expect: 100-continue`.
-fn held_back(bytes: Vec<u8>) -> reqwest::Body {
+fn delayed_body(bytes: Vec<u8>) -> reqwest::Body {
     reqwest::Body::wrap_stream(futures_util::stream::once(async move {
         tokio::time::sleep(Duration::from_secs(10)).await;
         Ok::<_, std::io::Error>(bytes)
@@ -164,7 +164,7 @@ fn held_back(bytes: Vec<u8>) -> reqwest::Body {
 }
 
 /// Runs a client at every node with files of all sizes, and reads back what it stored.
-async fn everywhere(client: &str, command: &[&str]) {
+async fn check_at_every_node(client: &str, command: &[&str]) {
     let cluster = Cluster::start(3, 2).await;
     for size in SIZES {
         let bytes = noise(size as u64, size);
@@ -173,8 +173,8 @@ async fn everywhere(client: &str, command: &[&str]) {
         for at in 0..3 {
             let url = format!("{}/write?path=/{size}/{at}/", cluster.url(at));
             let output = run(command, &[&cluster.admin.token, &url, file.to_str().expect("a plain path")]);
-            let said = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success(), "{client}, {size} bytes at node {at}: {said}");
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{client}, {size} bytes at node {at}: {stderr}");
             for name in ["file", "generator", "form"] {
                 let read = cluster.read(&cluster.admin, (at + 1) % 3, &format!("/{size}/{at}/{name}")).await;
                 assert!(read.as_deref() == Ok(&bytes[..]), "{client}, {name}, {size} bytes at node {at}");

@@ -10,7 +10,7 @@ use ringmaster_harness::{Cluster, DEADLINE, Process, Setup};
 use ringmaster_testkit::skip::skip;
 
 #[test]
-fn systemd_takes_the_units_as_they_stand() {
+fn systemd_accepts_the_unit_files() {
     if Command::new("systemd-analyze").arg("--version").output().is_err() {
         skip("the units of systemd", "there is no systemd-analyze here");
         return;
@@ -32,13 +32,13 @@ fn systemd_takes_the_units_as_they_stand() {
         // `systemd-analyze` checks that the binary exists.
         fs::write(&here, unit.replace("/usr/bin/ringmaster", env!("CARGO_BIN_EXE_ringmaster"))).expect("written");
         let verified = Command::new("systemd-analyze").arg("verify").arg(&here).output().expect("it starts");
-        let told = String::from_utf8_lossy(&verified.stderr);
-        assert!(verified.status.success() && !told.contains(&name), "{told}");
+        let reported = String::from_utf8_lossy(&verified.stderr);
+        assert!(verified.status.success() && !reported.contains(&name), "{reported}");
     }
 }
 
 /// Receives the next `sd_notify` message.
-pub(crate) fn heard(socket: &UnixDatagram) -> String {
+pub(crate) fn next_notification(socket: &UnixDatagram) -> String {
     let mut text = [0; 64];
     let length = socket.recv(&mut text).expect("it is told within the deadline");
     String::from_utf8_lossy(&text[..length]).into_owned()
@@ -64,18 +64,18 @@ async fn a_unit_is_started_reloaded_and_stopped_also_while_the_other_machines_ar
         socket.set_read_timeout(Some(DEADLINE)).expect("set");
         process.set_environment("NOTIFY_SOCKET", named);
         process.start();
-        assert_eq!(heard(&socket), "READY=1", "{}", process.name);
+        assert_eq!(next_notification(&socket), "READY=1", "{}", process.name);
         // The process has no certificate to reload, and keeps running.
         signal(process, "HUP");
-        assert_eq!([heard(&socket), heard(&socket)], ["RELOADING=1", "READY=1"]);
+        assert_eq!([next_notification(&socket), next_notification(&socket)], ["RELOADING=1", "READY=1"]);
         signal(process, "TERM");
-        assert_eq!(heard(&socket), "STOPPING=1", "{}", process.name);
+        assert_eq!(next_notification(&socket), "STOPPING=1", "{}", process.name);
         assert_eq!(process.wait_exit().await, Some(0), "{}", process.name);
     }
 }
 
 #[test]
-fn what_is_installed_is_where_it_is_looked_for() {
+fn install_script_uses_the_expected_paths() {
     let (home, program) = (tempfile::tempdir().expect("a folder"), Path::new(env!("CARGO_BIN_EXE_ringmaster")));
     let install = |options: &[&str]| {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/install");
@@ -83,8 +83,8 @@ fn what_is_installed_is_where_it_is_looked_for() {
     };
     let prefix = home.path().join("a prefix");
     let installed = install(&["--no-build", "--prefix", &prefix.display().to_string()]);
-    let said = String::from_utf8_lossy(&installed.stdout);
-    assert!(installed.status.success(), "{said}{}", String::from_utf8_lossy(&installed.stderr));
+    let output = String::from_utf8_lossy(&installed.stdout);
+    assert!(installed.status.success(), "{output}{}", String::from_utf8_lossy(&installed.stderr));
     for (file, holds) in [
         ("share/man/man1/ringmaster-put.1", ".TH"),
         ("share/bash-completion/completions/ringmaster", "complete -F"),
@@ -94,7 +94,7 @@ fn what_is_installed_is_where_it_is_looked_for() {
         let text = fs::read_to_string(prefix.join(file)).unwrap_or_else(|error| panic!("{file}: {error}"));
         assert!(text.contains(holds), "{file} holds something else");
     }
-    assert!(said.contains("share/man/man1") && said.contains("export PATH="), "{said}");
+    assert!(output.contains("share/man/man1") && output.contains("export PATH="), "{output}");
     assert!(Command::new(prefix.join("bin/ringmaster")).arg("--version").output().expect("it runs").status.success());
     let refused = install(&["--perfix", "x"]);
     assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("--prefix"));

@@ -5,22 +5,22 @@ use serde_json::{Value, json};
 use crate::accounts::out;
 use ringmaster_harness::{Cluster, PASSWORD, Setup, User};
 
-const NEW: &str = "another good password";
+const NEW_PASSWORD: &str = "another good password";
 
 async fn login(cluster: &Cluster, node: usize, name: &str, password: &str) -> (u16, Option<User>) {
     let body = json!({"username": name, "password": password});
     let request = cluster.http.post(format!("{}/login", cluster.url(node))).header("User-Agent", "a\ttest");
-    let answer = request.json(&body).send().await.expect("an answer");
-    let status = answer.status().as_u16();
-    let answer: Value = answer.json().await.expect("JSON");
+    let response = request.json(&body).send().await.expect("an answer");
+    let status = response.status().as_u16();
+    let response: Value = response.json().await.expect("JSON");
     let user = |token: &Value| User {
-        id: answer["user_id"].as_u64().expect("an id"),
+        id: response["user_id"].as_u64().expect("an id"),
         token: token.as_str().expect("text").to_owned(),
     };
-    (status, answer.get("token").map(user))
+    (status, response.get("token").map(user))
 }
 
-async fn another(cluster: &Cluster, node: usize, name: &str) -> User {
+async fn new_session(cluster: &Cluster, node: usize, name: &str) -> User {
     login(cluster, node, name, PASSWORD).await.1.expect("it is the password")
 }
 
@@ -28,12 +28,12 @@ async fn another(cluster: &Cluster, node: usize, name: &str) -> User {
 async fn a_new_password_ends_the_other_sessions_at_every_node() {
     let cluster = Cluster::start(3, 0).await;
     let bob = cluster.user("bob").await;
-    let others = [another(&cluster, 0, "bob").await, another(&cluster, 1, "bob").await];
+    let others = [new_session(&cluster, 0, "bob").await, new_session(&cluster, 1, "bob").await];
     let change = async |node: usize, old: &str, key: &str| {
         let request = cluster.http.post(format!("{}/password", cluster.url(node))).bearer_auth(&bob.token);
-        let body = json!({"old_password": old, "new_password": NEW});
-        let answer = request.header("Idempotency-Key", key).json(&body).send().await.expect("an answer");
-        answer.status().as_u16()
+        let body = json!({"old_password": old, "new_password": NEW_PASSWORD});
+        let response = request.header("Idempotency-Key", key).json(&body).send().await.expect("an answer");
+        response.status().as_u16()
     };
     assert_eq!(change(0, "not his at all", "1").await, 403);
     for user in &others {
@@ -48,29 +48,29 @@ async fn a_new_password_ends_the_other_sessions_at_every_node() {
         }
         assert_eq!(cluster.get_as(&bob, node, "/sessions").await.0, 200, "the one that asked stays");
         assert_eq!(login(&cluster, node, "bob", PASSWORD).await.0, 401);
-        assert_eq!(login(&cluster, node, "bob", NEW).await.0, 200);
+        assert_eq!(login(&cluster, node, "bob", NEW_PASSWORD).await.0, 200);
     }
-    let (short, status) = (json!({"old_password": NEW, "new_password": "short"}), 400);
+    let (short, status) = (json!({"old_password": NEW_PASSWORD, "new_password": "short"}), 400);
     assert_eq!(cluster.post(&bob, 0, "/password", &short).await.0, status);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_a_session_guesses_the_password_no_better_than_a_stranger() {
+async fn password_guessing_is_throttled_even_with_a_session() {
     let cluster = Cluster::set_up(Setup::new(1, 0).with("RINGMASTER__LOGINS__ACCOUNT_FAILURES", 3)).await;
     let bob = cluster.user("bob").await;
     // The stolen session is used from an address that bob has never used.
     let elsewhere = std::net::IpAddr::from([127, 0, 0, 2]);
     let thief = reqwest::Client::builder().no_proxy().local_address(elsewhere).build().expect("a client");
-    let wrong = json!({"old_password": "wrong password", "new_password": NEW});
+    let wrong = json!({"old_password": "wrong password", "new_password": NEW_PASSWORD});
     let guess = async |http: &reqwest::Client| {
         let request = http.post(format!("{}/password", cluster.url(0))).bearer_auth(&bob.token);
         request.json(&wrong).send().await.expect("an answer").status().as_u16()
     };
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for _ in 0..5 {
-        answers.push(guess(&thief).await);
+        responses.push(guess(&thief).await);
     }
-    assert_eq!((&answers[..3], answers[4]), (&[403, 403, 403][..], 429), "{answers:?}");
+    assert_eq!((&responses[..3], responses[4]), (&[403, 403, 403][..], 429), "{responses:?}");
     assert_eq!(guess(&cluster.http).await, 403, "bob himself is not held up");
 }
 
@@ -78,8 +78,8 @@ async fn who_has_a_session_guesses_the_password_no_better_than_a_stranger() {
 async fn sessions_are_listed_and_ended_one_by_one_or_together() {
     let cluster = Cluster::start(3, 0).await;
     let bob = cluster.user("bob").await;
-    let second = another(&cluster, 1, "bob").await;
-    let third = another(&cluster, 2, "bob").await;
+    let second = new_session(&cluster, 1, "bob").await;
+    let third = new_session(&cluster, 2, "bob").await;
     let (status, listed) = cluster.get_as(&second, 0, "/sessions").await;
     let rows = listed["sessions"].as_array().expect("sessions").clone();
     assert_eq!((status, rows.len()), (200, 3), "{listed}");
@@ -117,7 +117,7 @@ async fn sessions_are_listed_and_ended_one_by_one_or_together() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_ticket_is_worth_nothing_once_its_session_has_ended() {
+async fn ticket_is_invalid_after_its_session_ends() {
     let cluster = Cluster::start(3, 2).await;
     let bob = cluster.user("bob").await;
     let node = cluster.follower().await;
@@ -126,9 +126,9 @@ async fn a_ticket_is_worth_nothing_once_its_session_has_ended() {
     let ask = async |name: &str| {
         let url = format!("{}/write?path=/{name}", cluster.url(node));
         let request = client.put(url).bearer_auth(&bob.token).header("Ringmaster-Routing", "redirect").body("bytes");
-        let answer = request.send().await.expect("an answer");
-        assert_eq!(answer.status(), 307);
-        answer.headers()["location"].to_str().expect("text").to_owned()
+        let response = request.send().await.expect("an answer");
+        assert_eq!(response.status(), 307);
+        response.headers()["location"].to_str().expect("text").to_owned()
     };
     let redeem = async |location: &str| {
         let request = client.put(location).header("Ringmaster-Routing", "redirect").body("bytes");
@@ -138,22 +138,22 @@ async fn a_ticket_is_worth_nothing_once_its_session_has_ended() {
     assert_eq!(redeem(&used).await, 201);
     assert_eq!(cluster.post(&bob, node, "/logout", &json!({})).await.0, 204);
     assert_eq!(redeem(&unused).await, 401);
-    let bob = another(&cluster, 0, "bob").await;
+    let bob = new_session(&cluster, 0, "bob").await;
     assert_eq!(cluster.read(&bob, 0, "/unused").await, Err(404));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_makes_so_many_accounts_within_an_hour_and_an_invitation_passes_that_by() {
+async fn hourly_signup_limit_per_address_exempts_invitations() {
     let cluster = Cluster::set_up(Setup::new(1, 0).with("RINGMASTER__LOGINS__ADDRESS_SIGNUPS", 3)).await;
     let signup = async |name: &str, invite: Option<&Value>| {
         let mut body = json!({"username": name, "password": PASSWORD});
         if let Some(invite) = invite {
             body["invite"] = invite.clone();
         }
-        let answer =
+        let response =
             cluster.http.post(format!("{}/signup", cluster.url(0))).json(&body).send().await.expect("an answer");
-        let wait = answer.headers().get("retry-after").and_then(|wait| wait.to_str().ok()?.parse::<u64>().ok());
-        (answer.status().as_u16(), wait)
+        let wait = response.headers().get("retry-after").and_then(|wait| wait.to_str().ok()?.parse::<u64>().ok());
+        (response.status().as_u16(), wait)
     };
     for name in ["a", "b", "c"] {
         assert_eq!(signup(name, None).await, (201, None));

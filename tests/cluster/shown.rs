@@ -8,11 +8,12 @@ use std::process::Command;
 use ringmaster_harness::{Port, ServeProcess};
 
 /// The ports of `scripts/cluster`, relative to its base port.
-const PORTS: [u16; 20] = [41, 42, 43, 141, 142, 143, 61, 62, 63, 31, 32, 33, 34, 131, 132, 133, 134, 1041, 1042, 1043];
-const BASE: u16 = 3000;
+const PORT_OFFSETS: [u16; 20] =
+    [41, 42, 43, 141, 142, 143, 61, 62, 63, 31, 32, 33, 34, 131, 132, 133, 134, 1041, 1042, 1043];
+const DOCUMENTED_BASE_PORT: u16 = 3000;
 
 /// Creates the files that the tour expects.
-const READER: &str = r#"
+const TOUR_SETUP: &str = r#"
 export EDITOR=true VISUAL=true
 unset RINGMASTER_TOKEN RINGMASTER_PROFILE
 mkdir holiday
@@ -39,17 +40,17 @@ fn commands(page: &str, headings: &[&str]) -> String {
     found
 }
 
-struct Desk {
+struct DocsShell {
     home: tempfile::TempDir,
     base: u16,
     _ports: Vec<Port>,
 }
 
-impl Desk {
+impl DocsShell {
     fn new() -> Self {
-        let ports = Port::take_all(&PORTS);
+        let ports = Port::take_all(&PORT_OFFSETS);
         let home = tempfile::tempdir().expect("a folder");
-        Self { home, base: ports[0].number() - PORTS[0], _ports: ports }
+        Self { home, base: ports[0].number() - PORT_OFFSETS[0], _ports: ports }
     }
 
     /// Runs commands in a folder of their own, in which `scripts/cluster` means this test's cluster.
@@ -64,7 +65,7 @@ impl Desk {
         // Only whole port numbers are moved: a free port may start with the digits of a documented one.
         let moved = |piece: &str| {
             let (number, rest) = piece.split_at(piece.find(|c: char| !c.is_ascii_digit()).unwrap_or(piece.len()));
-            let port = PORTS.into_iter().find(|port| number.parse() == Ok(BASE + port));
+            let port = PORT_OFFSETS.into_iter().find(|port| number.parse() == Ok(DOCUMENTED_BASE_PORT + port));
             port.map_or_else(|| piece.to_owned(), |port| format!("{}{rest}", self.base + port))
         };
         let script: String =
@@ -77,18 +78,18 @@ impl Desk {
         bash.env("PATH", format!("{}:{path}", built.display())).env("RINGMASTER_BIN", &program);
         bash.env("RINGMASTER_CLUSTER_DIR", self.home.path().join("cluster"));
         bash.env("RINGMASTER_PORT_BASE", self.base.to_string());
-        let ended = bash.output().expect("bash starts");
-        let said = String::from_utf8_lossy(&ended.stderr);
+        let output = bash.output().expect("bash starts");
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
-            ended.status.success(),
-            "{name} ends with {}:\n{}\n{said}",
-            ended.status,
-            String::from_utf8_lossy(&ended.stdout)
+            output.status.success(),
+            "{name} ends with {}:\n{}\n{stderr}",
+            output.status,
+            String::from_utf8_lossy(&output.stdout)
         );
     }
 }
 
-impl Drop for Desk {
+impl Drop for DocsShell {
     fn drop(&mut self) {
         let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/cluster");
         let _ =
@@ -109,28 +110,29 @@ fn the_local_cluster_starts_and_stores_a_file() {
         ringmaster login ann
         echo hello | ringmaster put - /a
         test \"$(ringmaster cat /a)\" = hello";
-    Desk::new().run("up", commands);
+    DocsShell::new().run("up", commands);
 }
 
 #[test]
 fn the_examples_of_the_command_line_and_http_pages_run_against_serve() {
-    let (desk, ports) = (Desk::new(), ServeProcess::ports());
-    let mut serve = ServeProcess::command(desk.home.path().join("drive"));
+    let (shell, ports) = (DocsShell::new(), ServeProcess::ports());
+    let mut serve = ServeProcess::command(shell.home.path().join("drive"));
     let server = ServeProcess::start(serve.args(["--json", "--port", &ports[0].number().to_string()]));
     let started = server.welcome();
     let login = format!("export RINGMASTER_URL={} RINGMASTER_PASSWORD={}\n", started["url"], started["password"]);
     let tour = commands(&page("docs/use/cli.md"), &["Tour"]);
     assert!(tour.lines().count() > 30, "the tour was not found");
-    desk.run("cli.md", &[READER, &login, &tour].concat());
+    shell.run("cli.md", &[TOUR_SETUP, &login, &tour].concat());
 
     let examples = commands(&page("docs/use/http-api.md"), &[])
         .replace("127.0.0.1:7400", &ports[0].address())
         .replace("127.0.0.1:7402", &ports[2].address())
-        .replace("~/drive", &desk.home.path().join("drive").display().to_string());
-    desk.run("http-api.md", &[login, examples].concat());
+        .replace("~/drive", &shell.home.path().join("drive").display().to_string());
+    shell.run("http-api.md", &[login, examples].concat());
 }
 
-/// A second `serve` that stands in for MinIO, with an object, a policy and lifecycle rules. Both servers end with the script.
+/// A second `serve` that stands in for MinIO, with an object, a policy and lifecycle rules. Both servers end with the
+/// script.
 const MINIO: &str = r#"
 trap 'kill $(jobs -p); wait' EXIT
 unset RINGMASTER_TOKEN RINGMASTER_PROFILE AWS_CA_BUNDLE XDG_STATE_HOME
@@ -150,7 +152,7 @@ old put-bucket-lifecycle-configuration --lifecycle-configuration \
 "#;
 
 /// Checks the result of the migration from MinIO.
-const MOVED: &str = r#"
+const MIGRATION_CHECKS: &str = r#"
 curl -fsS -D headers -H 'Origin: https://app.example' $NEW/photos/2026/beach.jpg | cmp - beach.jpg
 grep -i '^x-amz-meta-camera: old' headers
 grep -i '^access-control-allow-origin' headers
@@ -167,11 +169,11 @@ fn the_commands_for_moving_from_minio_and_for_buckets_run() {
         "the commands were not found"
     );
     let url = format!("export RINGMASTER_URL=http://{}\n", new[0].address());
-    let script = [MINIO, &url, &moving, MOVED, &buckets]
+    let script = [MINIO, &url, &moving, MIGRATION_CHECKS, &buckets]
         .concat()
         .replace("serve ~/minio", &format!("serve ~/minio --port {}", old[0].number()))
         .replace("serve ~/drive", &format!("serve ~/drive --port {}", new[0].number()))
         .replace("127.0.0.1:9000", &old[1].address())
         .replace("127.0.0.1:7401", &new[1].address());
-    Desk::new().run("minio.md", &script);
+    DocsShell::new().run("minio.md", &script);
 }

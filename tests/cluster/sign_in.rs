@@ -3,13 +3,13 @@
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
 
-use ringmaster_harness::identity_provider::Issuer;
+use ringmaster_harness::identity_provider::MockIdentityProvider;
 use ringmaster_harness::{Cluster, PASSWORD, Setup, User, until};
 
 /// The redirect target after the callback.
 const PAGE: &str = "/#/oidc";
 
-async fn cluster(issuer: &Issuer, nodes: usize) -> Cluster {
+async fn cluster(issuer: &MockIdentityProvider, nodes: usize) -> Cluster {
     let setup =
         issuer.environment().into_iter().fold(Setup::new(nodes, 0), |setup, (key, value)| setup.with(key, value));
     let setup = setup.with("RINGMASTER__OIDC__ADMIN_CLAIM", "roles").with("RINGMASTER__OIDC__ADMIN_VALUE", "ops");
@@ -29,25 +29,25 @@ impl Browser {
     }
 
     /// Requests `url` and returns its redirect target.
-    async fn go(&mut self, url: &str) -> String {
+    async fn visit(&mut self, url: &str) -> String {
         let mut request = self.http.get(url);
         if let Some(cookie) = &self.cookie {
             request = request.header("Cookie", format!("other=1; {cookie}"));
         }
-        let answer = request.send().await.expect("an answer");
-        if let Some(set) = answer.headers().get("set-cookie") {
+        let response = request.send().await.expect("an answer");
+        if let Some(set) = response.headers().get("set-cookie") {
             let set = set.to_str().expect("text");
             assert!(set.contains("HttpOnly; SameSite=Lax") && set.contains("Path=/oidc"), "{set}");
             self.cookie = set.split(';').next().map(str::to_owned);
         }
-        let location = answer.headers().get("location").and_then(|to| to.to_str().ok()).map(str::to_owned);
-        location.unwrap_or_else(|| panic!("{url} sends nowhere: {}", answer.status()))
+        let location = response.headers().get("location").and_then(|to| to.to_str().ok()).map(str::to_owned);
+        location.unwrap_or_else(|| panic!("{url} sends nowhere: {}", response.status()))
     }
 
     /// Starts a login at `node`, visits the identity provider and returns the callback URL.
     async fn begin(&mut self, cluster: &Cluster, node: usize) -> String {
-        let issuer = self.go(&format!("{}/oidc/begin", cluster.url(node))).await;
-        self.go(&issuer).await
+        let issuer = self.visit(&format!("{}/oidc/begin", cluster.url(node))).await;
+        self.visit(&issuer).await
     }
 
     async fn post(&self, cluster: &Cluster, node: usize, call: &str, user: Option<&User>) -> (u16, Value) {
@@ -58,20 +58,20 @@ impl Browser {
         if let Some(user) = user {
             request = request.bearer_auth(&user.token);
         }
-        said(request).await
+        send_json(request).await
     }
 
     /// Runs the complete login flow.
     async fn log_in(&mut self, cluster: &Cluster, node: usize) -> (u16, Value) {
-        let back = self.begin(cluster, node).await;
-        assert_eq!(self.go(&back).await, PAGE);
+        let callback = self.begin(cluster, node).await;
+        assert_eq!(self.visit(&callback).await, PAGE);
         self.post(cluster, node, "/oidc/login", None).await
     }
 }
 
-async fn said(request: reqwest::RequestBuilder) -> (u16, Value) {
-    let answer = request.send().await.expect("an answer");
-    (answer.status().as_u16(), answer.json().await.unwrap_or_default())
+async fn send_json(request: reqwest::RequestBuilder) -> (u16, Value) {
+    let response = request.send().await.expect("an answer");
+    (response.status().as_u16(), response.json().await.unwrap_or_default())
 }
 
 fn user(login: &Value) -> User {
@@ -80,20 +80,23 @@ fn user(login: &Value) -> User {
 }
 
 /// Rewrites a URL of node `from` for node `to`.
-fn at(cluster: &Cluster, url: &str, from: usize, to: usize) -> String {
+fn url_at_node(cluster: &Cluster, url: &str, from: usize, to: usize) -> String {
     let rest = url.strip_prefix(cluster.url(from)).unwrap_or_else(|| panic!("{url} is not of node {from}"));
     format!("{}{rest}", cluster.url(to))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_browser_begins_at_one_node_comes_back_to_another_and_is_logged_in_by_a_third() {
-    let issuer = Issuer::start();
+async fn login_steps_may_reach_different_nodes() {
+    let issuer = MockIdentityProvider::start();
     let cluster = cluster(&issuer, 3).await;
-    issuer.lets_in("1", "Eve@example.org", json!({"roles": ["ops"]}));
+    issuer.set_user("1", "Eve@example.org", json!({"roles": ["ops"]}));
     let mut browser = Browser::new();
-    let back = browser.begin(&cluster, 0).await;
+    let callback = browser.begin(&cluster, 0).await;
     let sent = browser.cookie.clone();
-    assert_eq!(browser.go(&at(&cluster, &format!("{back}&redirect_uri=https://evil.example"), 0, 1)).await, PAGE);
+    assert_eq!(
+        browser.visit(&url_at_node(&cluster, &format!("{callback}&redirect_uri=https://evil.example"), 0, 1)).await,
+        PAGE
+    );
     assert_ne!(browser.cookie, sent);
     let (status, login) = browser.post(&cluster, 2, "/oidc/login", None).await;
     assert_eq!(status, 200, "{login}");
@@ -109,11 +112,11 @@ async fn a_browser_begins_at_one_node_comes_back_to_another_and_is_logged_in_by_
     // A code is single-use, so replaying the cookie or the URL fails.
     assert_eq!(browser.post(&cluster, 0, "/oidc/login", None).await.0, 401);
     let used = browser.cookie.clone();
-    assert_eq!(browser.go(&back).await, PAGE);
+    assert_eq!(browser.visit(&callback).await, PAGE);
     assert_eq!(browser.cookie, used, "what has come back once comes back no more");
 
     // The next login finds the account despite a new name at the provider, and revokes its admin role.
-    issuer.lets_in("1", "mallory", json!({"roles": []}));
+    issuer.set_user("1", "mallory", json!({"roles": []}));
     let (status, again) = Browser::new().log_in(&cluster, 1).await;
     assert_eq!((status, &again["user_id"]), (200, &json!(eve.id)), "{again}");
     let (_, account) = cluster.get_as(&eve, 0, "/account").await;
@@ -143,20 +146,20 @@ async fn a_browser_begins_at_one_node_comes_back_to_another_and_is_logged_in_by_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_login_puts_a_user_into_the_groups_that_the_issuer_names() {
-    let issuer = Issuer::start();
+async fn each_login_syncs_groups_from_the_provider() {
+    let issuer = MockIdentityProvider::start();
     let cluster = cluster(&issuer, 3).await;
     let ada = cluster.admin.clone();
     for name in ["editors", "readers", "own"] {
         assert_eq!(cluster.post(&ada, 0, "/admin/groups", &json!({"name": name})).await.0, 204);
     }
-    issuer.lets_in("1", "eve", json!({"teams": ["/Editors", "elsewhere", 7]}));
+    issuer.set_user("1", "eve", json!({"teams": ["/Editors", "elsewhere", 7]}));
     let (status, login) = Browser::new().log_in(&cluster, 1).await;
     assert_eq!(status, 200, "{login}");
     let eve = user(&login);
     let groups = async |node: usize| {
-        let (_, said) = cluster.get_as(&eve, node, "/groups").await;
-        let names = said["groups"].as_array().expect("groups").iter();
+        let (_, reply) = cluster.get_as(&eve, node, "/groups").await;
+        let names = reply["groups"].as_array().expect("groups").iter();
         names.map(|group| group["name"].as_str().unwrap_or_default().to_owned()).collect::<Vec<_>>()
     };
     assert_eq!(groups(0).await, ["editors"]);
@@ -171,16 +174,16 @@ async fn each_login_puts_a_user_into_the_groups_that_the_issuer_names() {
     let token = issuer.token(&json!({"teams": "readers"}));
     assert_eq!(cluster.post(&eve, 2, "/oidc/login", &json!({"token": token})).await.0, 200);
     assert_eq!(groups(0).await, ["readers", "own"]);
-    issuer.lets_in("1", "eve", json!({}));
+    issuer.set_user("1", "eve", json!({}));
     assert_eq!(Browser::new().log_in(&cluster, 0).await.0, 200);
     assert_eq!(groups(1).await, ["own"], "the issuer says nothing of groups any more");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_is_logged_in_by_a_login_that_the_browser_has_not_begun() {
-    let issuer = Issuer::start();
+async fn rejects_logins_that_the_browser_did_not_start() {
+    let issuer = MockIdentityProvider::start();
     let cluster = cluster(&issuer, 1).await;
-    issuer.lets_in("1", "eve", json!({}));
+    issuer.set_user("1", "eve", json!({}));
     // Login CSRF: the victim's browser returns with an attacker's code, without a cookie or with that of another login.
     let theirs = Browser::new().begin(&cluster, 0).await;
     for begins in [false, true] {
@@ -189,36 +192,36 @@ async fn nobody_is_logged_in_by_a_login_that_the_browser_has_not_begun() {
             victim.begin(&cluster, 0).await;
         }
         let before = victim.cookie.clone();
-        assert_eq!(victim.go(&theirs).await, PAGE);
+        assert_eq!(victim.visit(&theirs).await, PAGE);
         assert_eq!(victim.cookie, before);
-        let (status, said) = victim.post(&cluster, 0, "/oidc/login", None).await;
-        assert_eq!((status, &said["code"]), (401, &json!("unauthenticated")), "{said}");
+        let (status, reply) = victim.post(&cluster, 0, "/oidc/login", None).await;
+        assert_eq!((status, &reply["code"]), (401, &json!("unauthenticated")), "{reply}");
     }
     // A callback with a wrong or missing `iss`.
     for other in ["iss=https%3A%2F%2Fother.example", "was="] {
         let mut browser = Browser::new();
-        let back = browser.begin(&cluster, 0).await;
+        let callback = browser.begin(&cluster, 0).await;
         let own = format!("iss={}", url::form_urlencoded::byte_serialize(issuer.url.as_bytes()).collect::<String>());
-        assert!(back.contains(&own), "{back}");
-        browser.go(&back.replace(&own, other)).await;
+        assert!(callback.contains(&own), "{callback}");
+        browser.visit(&callback.replace(&own, other)).await;
         assert_eq!(browser.post(&cluster, 0, "/oidc/login", None).await.0, 403, "{other}");
     }
     // The login is cancelled at the provider.
     let mut browser = Browser::new();
-    let back = browser.begin(&cluster, 0).await;
-    browser.go(&back.replace("code=", "error=access_denied&was=")).await;
+    let callback = browser.begin(&cluster, 0).await;
+    browser.visit(&callback.replace("code=", "error=access_denied&was=")).await;
     assert_eq!(browser.post(&cluster, 0, "/oidc/login", None).await.0, 403);
     assert_eq!(Browser::new().log_in(&cluster, 0).await.0, 200, "and yet all is well");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tokens_that_do_not_hold_let_nobody_in() {
-    let issuer = Issuer::start();
+async fn rejects_invalid_tokens() {
+    let issuer = MockIdentityProvider::start();
     let cluster = cluster(&issuer, 1).await;
-    issuer.lets_in("7", "robot", json!({}));
+    issuer.set_user("7", "robot", json!({}));
     let show = async |token: String| {
         let request = cluster.http.post(format!("{}/oidc/login", cluster.url(0)));
-        said(request.json(&json!({ "token": token }))).await
+        send_json(request.json(&json!({ "token": token }))).await
     };
     let (status, login) = show(issuer.token(&json!({}))).await;
     assert_eq!(status, 200, "{login}");
@@ -231,10 +234,10 @@ async fn tokens_that_do_not_hold_let_nobody_in() {
         ("a beginning in the future", json!({"nbf": 4_000_000_000_u64})),
         ("a logout", json!({"events": {"http://schemas.openid.net/event/backchannel-logout": {}}})),
     ] {
-        let (status, said) = show(issuer.token(&claims)).await;
-        assert_eq!((status, &said["code"]), (401, &json!("unauthenticated")), "{what}: {said}");
+        let (status, reply) = show(issuer.token(&claims)).await;
+        assert_eq!((status, &reply["code"]), (401, &json!("unauthenticated")), "{what}: {reply}");
     }
-    let keys = issuer.times_asked_for_keys();
+    let keys = issuer.key_requests();
     for head in [
         json!({"alg": "none"}),
         json!({"alg": "HS256", "kid": "1"}),
@@ -243,94 +246,96 @@ async fn tokens_that_do_not_hold_let_nobody_in() {
         json!({"alg": "EdDSA", "kid": "of nobody"}),
         json!({"alg": "EdDSA", "kid": "of nobody either"}),
     ] {
-        let (status, said) = show(issuer.forged(&head, 99)).await;
-        assert_eq!(status, 401, "{head}: {said}");
+        let (status, reply) = show(issuer.forged(&head, 99)).await;
+        assert_eq!(status, 401, "{head}: {reply}");
     }
-    assert!(issuer.times_asked_for_keys() <= keys + 1, "made-up tokens have the issuer asked again and again");
+    assert!(issuer.key_requests() <= keys + 1, "made-up tokens have the issuer asked again and again");
 
     // An invalid token that comes directly from the provider is not the user's fault.
-    for lie in [json!({"nonce": "another"}), json!({"aud": "another"}), json!({"exp": 1}), json!({"azp": "another"})] {
-        issuer.lies(lie.clone());
-        let (status, said) = Browser::new().log_in(&cluster, 0).await;
-        assert_eq!((status, &said["code"]), (503, &json!("issuer_unavailable")), "{lie}: {said}");
-        assert!(!said.to_string().contains("another"), "{said}");
+    for bad_claim in
+        [json!({"nonce": "another"}), json!({"aud": "another"}), json!({"exp": 1}), json!({"azp": "another"})]
+    {
+        issuer.override_claims(bad_claim.clone());
+        let (status, reply) = Browser::new().log_in(&cluster, 0).await;
+        assert_eq!((status, &reply["code"]), (503, &json!("issuer_unavailable")), "{bad_claim}: {reply}");
+        assert!(!reply.to_string().contains("another"), "{reply}");
     }
-    issuer.lies(json!({}));
+    issuer.override_claims(json!({}));
     assert_eq!(Browser::new().log_in(&cluster, 0).await.0, 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_taken_name_is_its_holders_who_may_link_the_two() {
-    let issuer = Issuer::start();
+async fn existing_account_is_linked_only_by_its_owner() {
+    let issuer = MockIdentityProvider::start();
     let cluster = cluster(&issuer, 3).await;
     let bob = cluster.user("bob").await;
-    issuer.lets_in("2", "bob", json!({}));
-    let (status, said) = Browser::new().log_in(&cluster, 0).await;
-    assert_eq!((status, &said["code"]), (409, &json!("already_exists")), "{said}");
+    issuer.set_user("2", "bob", json!({}));
+    let (status, reply) = Browser::new().log_in(&cluster, 0).await;
+    assert_eq!((status, &reply["code"]), (409, &json!("already_exists")), "{reply}");
 
     let mut browser = Browser::new();
     assert_eq!(browser.post(&cluster, 0, "/oidc/link", Some(&bob)).await.0, 403, "he was not at the issuer");
-    let back = browser.begin(&cluster, 0).await;
-    browser.go(&at(&cluster, &back, 0, 1)).await;
+    let callback = browser.begin(&cluster, 0).await;
+    browser.visit(&url_at_node(&cluster, &callback, 0, 1)).await;
     assert_eq!(browser.post(&cluster, 2, "/oidc/link", None).await.0, 401, "he is not logged in");
-    let (status, said) = browser.post(&cluster, 2, "/oidc/link", Some(&bob)).await;
-    assert_eq!(status, 204, "{said}");
+    let (status, reply) = browser.post(&cluster, 2, "/oidc/link", Some(&bob)).await;
+    assert_eq!(status, 204, "{reply}");
     let (status, login) = Browser::new().log_in(&cluster, 1).await;
     assert_eq!((status, &login["user_id"]), (200, &json!(bob.id)), "{login}");
     // A second account cannot link the same identity.
     let eve = cluster.user("eve").await;
     let mut browser = Browser::new();
-    let back = browser.begin(&cluster, 0).await;
-    browser.go(&back).await;
+    let callback = browser.begin(&cluster, 0).await;
+    browser.visit(&callback).await;
     assert_eq!(browser.post(&cluster, 0, "/oidc/link", Some(&eve)).await.0, 409);
 
     let disable = json!({"username": "bob", "disabled": true});
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/users/set", &disable).await.0, 200);
-    let (status, said) = Browser::new().log_in(&cluster, 2).await;
-    assert_eq!((status, &said["code"]), (403, &json!("forbidden")), "{said}");
+    let (status, reply) = Browser::new().log_in(&cluster, 2).await;
+    assert_eq!((status, &reply["code"]), (403, &json!("forbidden")), "{reply}");
     assert_eq!(cluster.get_as(&user(&login), 1, "/account").await.0, 401);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_issuer_that_is_down_holds_up_no_password() {
-    let mut issuer = Issuer::start();
+async fn provider_outage_does_not_block_password_logins() {
+    let mut issuer = MockIdentityProvider::start();
     let cluster = cluster(&issuer, 1).await;
-    issuer.lets_in("3", "eve", json!({}));
+    issuer.set_user("3", "eve", json!({}));
     issuer.stop();
     let mut browser = Browser::new();
     for _ in 0..3 {
-        assert_eq!(browser.go(&format!("{}/oidc/begin", cluster.url(0))).await, PAGE);
-        let (status, said) = browser.post(&cluster, 0, "/oidc/login", None).await;
-        assert_eq!((status, &said["code"]), (503, &json!("issuer_unavailable")), "{said}");
-        let detail = said["detail"].as_str().unwrap_or_default();
-        assert!(detail.contains("password") && !detail.contains(&issuer.url), "{said}");
+        assert_eq!(browser.visit(&format!("{}/oidc/begin", cluster.url(0))).await, PAGE);
+        let (status, reply) = browser.post(&cluster, 0, "/oidc/login", None).await;
+        assert_eq!((status, &reply["code"]), (503, &json!("issuer_unavailable")), "{reply}");
+        let detail = reply["detail"].as_str().unwrap_or_default();
+        assert!(detail.contains("password") && !detail.contains(&issuer.url), "{reply}");
         cluster.log_in("admin").await;
     }
     assert!(cluster.nodes[0].log_text().contains("cannot be reached"), "the log has the reason");
 
-    issuer.start_again();
+    issuer.restart();
     until("the issuer lets people in again", async || {
-        let to = browser.go(&format!("{}/oidc/begin", cluster.url(0))).await;
+        let to = browser.visit(&format!("{}/oidc/begin", cluster.url(0))).await;
         to.starts_with(&issuer.url)
     })
     .await;
     assert_eq!(Browser::new().log_in(&cluster, 0).await.0, 200);
     // The provider fails between the two steps, and returns with a new key.
-    let back = browser.begin(&cluster, 0).await;
-    browser.go(&back).await;
+    let callback = browser.begin(&cluster, 0).await;
+    browser.visit(&callback).await;
     issuer.stop();
     assert_eq!(browser.post(&cluster, 0, "/oidc/login", None).await.0, 503);
-    issuer.start_again();
+    issuer.restart();
     assert_eq!(browser.post(&cluster, 0, "/oidc/login", None).await.0, 200, "the code is as good as before");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_an_issuer_there_is_none() {
+async fn oidc_is_disabled_without_a_provider() {
     let cluster = Cluster::start(1, 0).await;
     for (method, call) in [("GET", "/oidc/begin"), ("GET", "/oidc/callback?code=1&state=1"), ("POST", "/oidc/login")] {
         let url = format!("{}{call}", cluster.url(0));
         let request = if method == "GET" { cluster.http.get(url) } else { cluster.http.post(url).json(&json!({})) };
-        assert_eq!(said(request).await.0, 404, "{call}");
+        assert_eq!(send_json(request).await.0, 404, "{call}");
     }
     let ways = json!({"password": true, "issuer": null, "subject": null});
     assert_eq!(cluster.get(0, "/oidc/identity").await, (200, ways));

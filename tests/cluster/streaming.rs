@@ -12,7 +12,7 @@ use ringmaster_harness::{Cluster, noise, until};
 
 const MIB: usize = 1 << 20;
 /// Maximum peak memory of each process, in bytes.
-const MEMORY: u64 = 200 << 20;
+const MAX_MEMORY: u64 = 200 << 20;
 
 /// Generates `count` distinct 1 MiB blocks lazily, so that the test itself buffers no file.
 pub(crate) fn blocks(count: usize) -> impl Stream<Item = Result<Bytes, std::io::Error>> + Send + 'static {
@@ -46,8 +46,8 @@ async fn a_large_body_passes_through_in_constant_memory() {
     assert_eq!((&stat["size"], &stat["sha256"]), (&json!(length * MIB), &json!(expected)));
     for node in 0..3 {
         let call = format!("{}/read?path=/large", cluster.url(node));
-        let answer = cluster.http.get(call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
-        let (mut stream, mut hasher) = (answer.bytes_stream(), Sha256::new());
+        let response = cluster.http.get(call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
+        let (mut stream, mut hasher) = (response.bytes_stream(), Sha256::new());
         while let Some(bytes) = stream.next().await {
             hasher.update(bytes.expect("no break"));
         }
@@ -56,7 +56,7 @@ async fn a_large_body_passes_through_in_constant_memory() {
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         let peak = process.peak_memory();
         println!("{}: {} MiB at most", process.name, peak >> 20);
-        assert!(peak < MEMORY, "{} took {} MiB", process.name, peak >> 20);
+        assert!(peak < MAX_MEMORY, "{} took {} MiB", process.name, peak >> 20);
     }
 }
 
@@ -74,7 +74,7 @@ async fn a_client_that_hangs_up_leaves_nothing() {
         let short = cluster.http.put(format!("{}/write?path=/short", cluster.url(node)));
         let body = reqwest::Body::wrap_stream(blocks(20));
         let sent = short.bearer_auth(&cluster.admin.token).header("Content-Length", 40 * MIB).body(body).send().await;
-        assert!(sent.is_err() || sent.is_ok_and(|answer| !answer.status().is_success()));
+        assert!(sent.is_err() || sent.is_ok_and(|response| !response.status().is_success()));
     }
     for node in 0..3 {
         assert_eq!(cluster.get(node, "/all").await.1["files"], json!([]));
@@ -83,7 +83,7 @@ async fn a_client_that_hangs_up_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_goes_on_from_the_backup_when_the_primary_dies() {
+async fn read_continues_from_the_backup_when_the_primary_dies() {
     const BLOCKS: usize = 64;
     let mut cluster = Cluster::start(1, 3).await;
     let (_, stat) =
@@ -99,9 +99,9 @@ async fn a_read_goes_on_from_the_backup_when_the_primary_dies() {
         cluster.servers.iter().position(|server| primary["url"] == server.url.as_str()).expect("it is one of ours");
 
     let call = format!("{}/read?path=/f", cluster.url(0));
-    let answer = cluster.http.get(&call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
-    assert_eq!(answer.status(), 200);
-    let (mut stream, mut hasher) = (answer.bytes_stream(), Sha256::new());
+    let response = cluster.http.get(&call).bearer_auth(&cluster.admin.token).send().await.expect("an answer");
+    assert_eq!(response.status(), 200);
+    let (mut stream, mut hasher) = (response.bytes_stream(), Sha256::new());
     let first = stream.next().await.expect("bytes").expect("no break");
     hasher.update(&first);
     cluster.servers[at].kill();
@@ -112,15 +112,15 @@ async fn a_read_goes_on_from_the_backup_when_the_primary_dies() {
 
     // Full reads, ranged reads and writes work while the server is down.
     let part = cluster.http.get(&call).bearer_auth(&cluster.admin.token).header("Range", "bytes=5000000-5999999");
-    let answer = part.send().await.expect("an answer");
+    let response = part.send().await.expect("an answer");
     assert_eq!(
-        (answer.status().as_u16(), text(answer.headers(), "content-range")),
+        (response.status().as_u16(), text(response.headers(), "content-range")),
         (206, "bytes 5000000-5999999/67108864")
     );
     let base = noise(7, MIB);
     let whole: Vec<u8> = (4..7).flat_map(|at| block(&base, at).to_vec()).collect();
     let start = 5_000_000 - 4 * MIB;
-    assert!(answer.bytes().await.expect("bytes") == whole[start..start + 1_000_000]);
+    assert!(response.bytes().await.expect("bytes") == whole[start..start + 1_000_000]);
     for file in 0..6 {
         let (status, stat) = cluster.put(&cluster.admin, 0, &format!("/write?path=/new/{file}"), "x", &[]).await;
         assert_eq!(status, 201, "{stat}");
@@ -131,7 +131,7 @@ async fn a_read_goes_on_from_the_backup_when_the_primary_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_goes_on_when_a_file_server_dies() {
+async fn upload_continues_when_a_file_server_dies() {
     let mut cluster = Cluster::start(1, 3).await;
     let (reached, mut halfway) = tokio::sync::mpsc::channel::<()>(1);
     let (resume, resumed) = tokio::sync::watch::channel(false);
@@ -149,25 +149,25 @@ async fn an_upload_goes_on_when_a_file_server_dies() {
     let upload = tokio::spawn(request.body(reqwest::Body::wrap_stream(body)).send());
     halfway.recv().await.expect("half of it is sent");
     // The servers with a temporary file are receiving the upload.
-    let mut taking = None;
+    let mut receiver = None;
     until("a file server has begun", async || {
         assert!(!upload.is_finished(), "the upload has ended before its body has");
-        taking = cluster
+        receiver = cluster
             .servers
             .iter()
             .position(|server| !ringmaster_harness::files_below(&server.data.join("tmp")).is_empty());
-        taking.is_some()
+        receiver.is_some()
     })
     .await;
-    cluster.servers[taking.expect("one takes part")].kill();
+    cluster.servers[receiver.expect("one takes part")].kill();
     resume.send(true).expect("the body goes on");
-    let answer = tokio::time::timeout(Duration::from_secs(60), upload)
+    let response = tokio::time::timeout(Duration::from_secs(60), upload)
         .await
         .expect("in time")
         .expect("no panic")
         .expect("an answer");
-    assert_eq!(answer.status(), 201);
-    let stat: serde_json::Value = answer.json().await.expect("JSON");
+    assert_eq!(response.status(), 201);
+    let stat: serde_json::Value = response.json().await.expect("JSON");
     assert_eq!(stat["sha256"], json!(digest(48)));
     let copies = cluster.blobs_on_disks().into_iter().filter(|(_, _, found)| *found == digest(48)).count();
     assert_eq!((stat["replicas"].as_array().map(Vec::len), copies), (Some(2), 2), "two copies, on servers that are up");
@@ -186,9 +186,9 @@ async fn conditionals_ranges_and_heads_follow_the_standard() {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let answer = request.send().await.expect("an answer");
-        let (status, headers) = (answer.status().as_u16(), answer.headers().clone());
-        (status, headers, answer.text().await.expect("text"))
+        let response = request.send().await.expect("an answer");
+        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        (status, headers, response.text().await.expect("text"))
     };
     let (status, headers, body) = get(&[], reqwest::Method::GET).await;
     assert_eq!((status, body.as_str(), text(&headers, "etag")), (200, "0123456789", etag.as_str()));

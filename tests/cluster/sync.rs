@@ -45,7 +45,7 @@ fn text(path: &Path) -> &str {
 }
 
 /// Starts a sync and returns once it has reported `files` files.
-fn begin(cluster: &Cluster, from: &str, to: &str, told: usize) -> (Child, BufReader<std::process::ChildStdout>) {
+fn start_sync(cluster: &Cluster, from: &str, to: &str, files: usize) -> (Child, BufReader<std::process::ChildStdout>) {
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     command.args(["sync", from, to, "--parallel", "16"]).env("RINGMASTER_URL", urls.join(","));
@@ -56,7 +56,7 @@ fn begin(cluster: &Cluster, from: &str, to: &str, told: usize) -> (Child, BufRea
         .stdout(Stdio::piped());
     let mut child = command.spawn().expect("it starts");
     let mut lines = BufReader::new(child.stdout.take().expect("it is piped"));
-    for _ in 0..told {
+    for _ in 0..files {
         assert!(lines.read_line(&mut String::new()).expect("a line") > 0, "it ended too early");
     }
     (child, lines)
@@ -64,16 +64,16 @@ fn begin(cluster: &Cluster, from: &str, to: &str, told: usize) -> (Child, BufRea
 
 /// Runs a sync to completion and returns its JSON summary.
 fn summary(cluster: &Cluster, arguments: &[&str]) -> Value {
-    let told = out(cluster, &[&["--json", "sync"], arguments].concat(), 0);
-    serde_json::from_str(told.lines().last().expect("a summary")).expect("JSON")
+    let printed = out(cluster, &[&["--json", "sync"], arguments].concat(), 0);
+    serde_json::from_str(printed.lines().last().expect("a summary")).expect("JSON")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_files_are_there_once_though_the_leader_dies() {
+async fn each_file_is_synced_once_across_a_leader_failure() {
     let mut cluster = Cluster::start(3, 2).await;
     let files = count();
     let local = folder(&cluster, "local", files);
-    let (mut child, mut lines) = begin(&cluster, text(&local), ":/mirror", files / 3);
+    let (mut child, mut lines) = start_sync(&cluster, text(&local), ":/mirror", files / 3);
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
     let mut rest = String::new();
@@ -101,12 +101,12 @@ async fn all_files_are_there_once_though_the_leader_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_that_was_killed_is_gone_on_with() {
+async fn killed_sync_resumes() {
     let cluster = Cluster::start(1, 2).await;
     let local = folder(&cluster, "local", 200);
     let back = cluster.dir.path().join("back");
     for (from, to) in [(text(&local), ":/mirror"), (":/mirror", text(&back))] {
-        let (mut child, lines) = begin(&cluster, from, to, 60);
+        let (mut child, lines) = start_sync(&cluster, from, to, 60);
         child.kill().expect("it runs");
         child.wait().expect("it ends");
         drop(lines);
@@ -119,7 +119,7 @@ async fn a_run_that_was_killed_is_gone_on_with() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_left_over_goes_last_and_what_is_excluded_stays() {
+async fn extra_files_are_deleted_last_and_excluded_files_stay() {
     let cluster = Cluster::start(1, 2).await;
     let local = cluster.dir.path().join("local");
     let write = |name: &str, bytes: &str| {
@@ -130,8 +130,8 @@ async fn what_is_left_over_goes_last_and_what_is_excluded_stays() {
     ["a", "b/c", "b/notes.tmp", "target/out", "old/1", "old/deep/2"].into_iter().for_each(|name| write(name, name));
     fs::create_dir(local.join("empty")).expect("made");
     let sync = |more: &[&str]| -> Vec<String> {
-        let told = out(&cluster, &[&["sync", text(&local), ":/m"], more].concat(), 0);
-        let mut lines: Vec<String> = told.lines().map(str::to_owned).collect();
+        let printed = out(&cluster, &[&["sync", text(&local), ":/m"], more].concat(), 0);
+        let mut lines: Vec<String> = printed.lines().map(str::to_owned).collect();
         lines.sort();
         lines
     };
@@ -177,11 +177,11 @@ async fn what_is_left_over_goes_last_and_what_is_excluded_stays() {
     assert_eq!(out(&cluster, &["cat", "/m/b/c"], 0), "b/c");
 
     // From the cluster to the folder.
-    let told = out(&cluster, &["sync", ":/m", text(&local), "--delete", "--exclude", "a"], 0);
-    assert!(told.contains("fetched b/c\n") && !told.contains("deleted a\n"), "{told}");
+    let printed = out(&cluster, &["sync", ":/m", text(&local), "--delete", "--exclude", "a"], 0);
+    assert!(printed.contains("fetched b/c\n") && !printed.contains("deleted a\n"), "{printed}");
     write("extra/deep/1", "x");
-    let told = out(&cluster, &["sync", ":/m", text(&local), "--delete"], 0);
-    assert!(told.contains("deleted extra/deep/1\ndeleted extra/deep/\ndeleted extra/\n"), "{told}");
+    let printed = out(&cluster, &["sync", ":/m", text(&local), "--delete"], 0);
+    assert!(printed.contains("deleted extra/deep/1\ndeleted extra/deep/\ndeleted extra/\n"), "{printed}");
     assert!(!local.join("extra").exists() && local.join("empty").exists());
 }
 
@@ -223,7 +223,7 @@ async fn files_are_compared_by_size_time_and_checksum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_meant_is_refused_before_anything_is_done() {
+async fn rejects_invalid_arguments_before_any_change() {
     let cluster = Cluster::start(1, 1).await;
     let (local, file) = (folder(&cluster, "local", 1), cluster.dir.path().join("file"));
     fs::write(&file, "x").expect("written");
@@ -242,8 +242,8 @@ async fn what_cannot_be_meant_is_refused_before_anything_is_done() {
         ([local, "nobody:/d"], 1, "nobody:/d: "),
     ] {
         let output = cluster_command(&cluster, &["sync", arguments[0], arguments[1], "--delete"]);
-        let told = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(code) && told.contains(said), "{arguments:?}: {told}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(code) && printed.contains(said), "{arguments:?}: {printed}");
     }
     assert!(out(&cluster, &["sync", local, ":/d", "--exclude", "[a"], 2).contains("[a"));
     assert!(out(&cluster, &["sync", local, ":/d", "--parallel", "0"], 2).contains("--parallel"));

@@ -8,7 +8,7 @@ use ringmaster_harness::{Cluster, Setup, noise};
 use crate::strace::Trace;
 
 /// Long enough that a sync which the server does not wait for is still incomplete when the response arrives.
-const SYNC: Duration = Duration::from_millis(100);
+const SYNC_DELAY: Duration = Duration::from_millis(100);
 
 /// Writes a file of `size` bytes. Returns the calls that its only file server completed before the acknowledgement.
 async fn calls_of_a_write(size: usize) -> Option<Vec<String>> {
@@ -16,17 +16,17 @@ async fn calls_of_a_write(size: usize) -> Option<Vec<String>> {
         return None;
     }
     let mut cluster = Cluster::prepare(&Setup::new(1, 1));
-    let trace = Trace::with_delay(&mut cluster.servers[0], "fsync,fdatasync", SYNC);
+    let trace = Trace::with_delay(&mut cluster.servers[0], "fsync,fdatasync", SYNC_DELAY);
     cluster.open().await;
     let before = trace.completed().len();
-    let (status, response) = cluster.insist_put(&cluster.admin, 0, "/write?path=/file", &noise(1, size)).await;
+    let (status, response) = cluster.put_with_retry(&cluster.admin, 0, "/write?path=/file", &noise(1, size)).await;
     let calls = trace.completed().split_off(before);
     assert_eq!(status, 201, "{response}");
     Some(calls)
 }
 
-/// Whether one of `calls` synced `path`. Only the last two components are compared, since strace resolves symbolic links
-/// for descriptors but not for arguments.
+/// Whether one of `calls` synced `path`. Only the last two components are compared, since strace resolves symbolic
+/// links for descriptors but not for arguments.
 fn is_synced(calls: &[String], path: &Path) -> bool {
     let base = path.ancestors().nth(2).expect("a path inside the data directory");
     let descriptor = format!("/{}>)", path.strip_prefix(base).expect("its ancestor").display());

@@ -15,12 +15,12 @@ use tokio::net::TcpStream;
 use ringmaster_harness::{Cluster, PASSWORD, Port, Setup, noise, sha256, until, write_secret};
 
 /// A CA and its certificate file.
-struct Authority {
+struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     file: PathBuf,
 }
 
-impl Authority {
+impl TestCa {
     fn new(dir: &Path, name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -41,26 +41,26 @@ impl Authority {
 }
 
 /// An expiry year far in the future.
-const GOOD: i32 = 2150;
-const EXPIRED: i32 = 2021;
+const VALID_YEAR: i32 = 2150;
+const EXPIRED_YEAR: i32 = 2021;
 
 /// Replaces the certificate and then the key of node `at`, each atomically, as renewal tools do.
-fn show(dir: &Path, at: usize, (certificate, key): &(String, String)) {
+fn install_certificate(dir: &Path, at: usize, (certificate, key): &(String, String)) {
     for (name, text) in [("certificate", certificate), ("key", key)] {
-        let half = dir.join(format!("{name}-{at}.half"));
-        write_secret(&half, text);
-        fs::rename(half, dir.join(format!("{name}-{at}.pem"))).expect("replaced");
+        let temporary = dir.join(format!("{name}-{at}.half"));
+        write_secret(&temporary, text);
+        fs::rename(temporary, dir.join(format!("{name}-{at}.pem"))).expect("replaced");
     }
 }
 
 /// Prepares, but does not start, a cluster whose nodes serve users with certificates from the returned CA.
-async fn prepare(nodes: usize, servers: usize, until: i32) -> (Cluster, Authority) {
+async fn prepare(nodes: usize, servers: usize, until: i32) -> (Cluster, TestCa) {
     let mut cluster = Cluster::prepare(&Setup::new(nodes, servers));
     let dir = cluster.dir.path().to_owned();
-    let authority = Authority::new(&dir, "authority");
+    let authority = TestCa::new(&dir, "authority");
     let mut moves = Vec::new();
     for (at, node) in cluster.nodes.iter_mut().enumerate() {
-        show(&dir, at, &authority.issue(until));
+        install_certificate(&dir, at, &authority.issue(until));
         node.set_environment(
             "RINGMASTER__TLS__CERTIFICATE",
             dir.join(format!("certificate-{at}.pem")).display().to_string(),
@@ -78,8 +78,8 @@ async fn prepare(nodes: usize, servers: usize, until: i32) -> (Cluster, Authorit
     (cluster, authority)
 }
 
-async fn start(nodes: usize, servers: usize) -> (Cluster, Authority) {
-    let (mut cluster, authority) = prepare(nodes, servers, GOOD).await;
+async fn start(nodes: usize, servers: usize) -> (Cluster, TestCa) {
+    let (mut cluster, authority) = prepare(nodes, servers, VALID_YEAR).await;
     cluster.start_all();
     cluster.wait_ready().await;
     cluster.admin = cluster.user("admin").await;
@@ -93,13 +93,13 @@ fn client(authority: &Path) -> reqwest::Client {
 }
 
 /// Runs the CLI with a temporary home directory and no system CAs.
-struct Person {
+struct CliUser {
     home: tempfile::TempDir,
     urls: String,
 }
 
-impl Person {
-    fn of(cluster: &Cluster) -> Self {
+impl CliUser {
+    fn new(cluster: &Cluster) -> Self {
         let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
         Self { home: tempfile::TempDir::new().expect("a home"), urls: urls.join(",") }
     }
@@ -119,13 +119,13 @@ impl Person {
         command
     }
 
-    fn runs(&self, arguments: &[&str]) -> String {
+    fn run_ok(&self, arguments: &[&str]) -> String {
         let output = self.command(arguments).output().expect("it runs");
         assert!(output.status.success(), "{arguments:?}: {output:?}");
         String::from_utf8(output.stdout).expect("text")
     }
 
-    fn fails(&self, arguments: &[&str]) -> String {
+    fn run_err(&self, arguments: &[&str]) -> String {
         let output = self.command(arguments).output().expect("it runs");
         assert_eq!(output.status.code(), Some(1), "{arguments:?}: {output:?}");
         String::from_utf8(output.stderr).expect("text")
@@ -133,51 +133,51 @@ impl Person {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_line_goes_over_https_and_a_login_keeps_the_authority() {
+async fn cli_uses_https_and_login_saves_the_ca() {
     let (cluster, authority) = start(3, 2).await;
-    let person = Person::of(&cluster);
-    let (ca, wrong) = (authority.file.to_str().expect("plain"), Authority::new(cluster.dir.path(), "another"));
+    let cli = CliUser::new(&cluster);
+    let (ca, wrong) = (authority.file.to_str().expect("plain"), TestCa::new(cluster.dir.path(), "another"));
     let login = ["login", "admin", "--password", PASSWORD];
     for untrusted in [&login[..], &[&login[..], &["--ca-file", wrong.file.to_str().expect("plain")]].concat()] {
-        let said = person.fails(untrusted);
-        assert!(said.contains("--ca-file") && said.contains("https://127.0.0.1"), "{said}");
+        let printed = cli.run_err(untrusted);
+        assert!(printed.contains("--ca-file") && printed.contains("https://127.0.0.1"), "{printed}");
     }
-    let missing = person.command(&[&login[..], &["--ca-file", "nothing.pem"]].concat()).output().expect("it runs");
+    let missing = cli.command(&[&login[..], &["--ca-file", "nothing.pem"]].concat()).output().expect("it runs");
     assert_eq!(missing.status.code(), Some(2), "{missing:?}");
-    person.runs(&[&login[..], &["--ca-file", ca]].concat());
+    cli.run_ok(&[&login[..], &["--ca-file", ca]].concat());
 
     // Later commands need no `--ca-file`.
     let bytes = noise(5, 3_000_000);
-    fs::write(person.home.path().join("file"), &bytes).expect("written");
-    person.runs(&["mkdir", "/dir"]);
-    person.runs(&["put", "file", "/dir/file"]);
-    assert!(person.runs(&["ls", "/dir"]).contains("file"));
-    assert!(person.runs(&["stat", "/dir/file", "--json"]).contains(&sha256(&bytes)));
-    person.runs(&["mv", "/dir/file", "/dir/moved"]);
-    person.runs(&["cp", "/dir/moved", "/dir/copy"]);
-    person.runs(&["get", "/dir/copy", "back"]);
-    assert_eq!(fs::read(person.home.path().join("back")).expect("there"), bytes);
-    let lock: serde_json::Value = serde_json::from_str(&person.runs(&["lock", "/dir/copy", "--json"])).expect("JSON");
-    person.runs(&["unlock", lock["lock_token"].as_str().expect("a token")]);
-    assert!(person.runs(&["cluster", "status"]).contains("https://127.0.0.1"));
-    person.runs(&["whoami"]);
-    person.runs(&["rm", "/dir/copy"]);
-    person.runs(&["logout"]);
+    fs::write(cli.home.path().join("file"), &bytes).expect("written");
+    cli.run_ok(&["mkdir", "/dir"]);
+    cli.run_ok(&["put", "file", "/dir/file"]);
+    assert!(cli.run_ok(&["ls", "/dir"]).contains("file"));
+    assert!(cli.run_ok(&["stat", "/dir/file", "--json"]).contains(&sha256(&bytes)));
+    cli.run_ok(&["mv", "/dir/file", "/dir/moved"]);
+    cli.run_ok(&["cp", "/dir/moved", "/dir/copy"]);
+    cli.run_ok(&["get", "/dir/copy", "back"]);
+    assert_eq!(fs::read(cli.home.path().join("back")).expect("there"), bytes);
+    let lock: serde_json::Value = serde_json::from_str(&cli.run_ok(&["lock", "/dir/copy", "--json"])).expect("JSON");
+    cli.run_ok(&["unlock", lock["lock_token"].as_str().expect("a token")]);
+    assert!(cli.run_ok(&["cluster", "status"]).contains("https://127.0.0.1"));
+    cli.run_ok(&["whoami"]);
+    cli.run_ok(&["rm", "/dir/copy"]);
+    cli.run_ok(&["logout"]);
     // `RINGMASTER_CA_FILE` with a token and no saved login.
-    let mut command = person.command(&["ls", "/dir"]);
+    let mut command = cli.command(&["ls", "/dir"]);
     command.env("RINGMASTER_CA_FILE", ca).env("RINGMASTER_TOKEN", &cluster.admin.token);
     assert!(command.output().expect("it runs").status.success());
 
     // The errors for HTTP at a TLS port, and for TLS at an HTTP port.
-    let plain = person.urls.replace("https://", "http://");
+    let plain = cli.urls.replace("https://", "http://");
     let output = Command::new("curl").args(["-sS", plain.split(',').next().expect("one")]).output().expect("curl runs");
     assert!(String::from_utf8_lossy(&output.stdout).contains("use https://"), "{output:?}");
     let other = Cluster::start(1, 0).await;
     let url = other.url(0).replace("http://", "https://");
-    let said = person.fails(&["login", "admin", "--password", PASSWORD, "--url", &url]);
-    assert!(said.contains("does not use TLS"), "{said}");
+    let printed = cli.run_err(&["login", "admin", "--password", PASSWORD, "--url", &url]);
+    assert!(printed.contains("does not use TLS"), "{printed}");
     // Plain HTTP works without any system CAs.
-    person.runs(&["login", "admin", "--password", PASSWORD, "--url", other.url(0)]);
+    cli.run_ok(&["login", "admin", "--password", PASSWORD, "--url", other.url(0)]);
 }
 
 fn curl(arguments: &[&str]) -> Output {
@@ -185,7 +185,7 @@ fn curl(arguments: &[&str]) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn redirects_lead_to_https_and_http2_carries_it() {
+async fn redirects_use_https_and_http2_works() {
     let (cluster, authority) = start(3, 2).await;
     let ca = authority.file.to_str().expect("plain");
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
@@ -194,23 +194,26 @@ async fn redirects_lead_to_https_and_http2_carries_it() {
     let (input, bearer) = (input.to_str().expect("plain"), format!("Authorization: Bearer {}", cluster.admin.token));
     let put = |version: &str, token: &str, more: &[&str]| {
         let url = format!("{}/write?path=/{}", cluster.url(follower), version.trim_start_matches('-'));
-        let told = "\n%{http_code} %{num_redirects} %{http_version} %{url_effective}";
+        let reported = "\n%{http_code} %{num_redirects} %{http_version} %{url_effective}";
         let output =
-            curl(&[&["-L", version, "--cacert", ca, "-H", token, "-T", input, "-w", told, &url], more].concat());
+            curl(&[&["-L", version, "--cacert", ca, "-H", token, "-T", input, "-w", reported, &url], more].concat());
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let (answer, told) = text.rsplit_once('\n').unwrap_or_default();
-        (told.to_owned(), answer.to_owned(), output)
+        let (response, reported) = text.rsplit_once('\n').unwrap_or_default();
+        (reported.to_owned(), response.to_owned(), output)
     };
     // curl sends `Expect`, and is redirected, only over HTTP/1.1. Over HTTP/2 the follower handles the upload.
     for (version, begins, at) in [("--http1.1", "201 1 1.1", leader), ("--http2", "201 0 2", follower)] {
-        let (told, answer, output) = put(version, &bearer, &[]);
-        assert!(told.starts_with(&format!("{begins} {}/", cluster.url(at))), "{told} {answer} {output:?}");
-        assert!(answer.contains(&sha256(&bytes)), "{answer}");
+        let (reported, response, output) = put(version, &bearer, &[]);
+        assert!(reported.starts_with(&format!("{begins} {}/", cluster.url(at))), "{reported} {response} {output:?}");
+        assert!(response.contains(&sha256(&bytes)), "{response}");
     }
     // A rejected client receives the reason, although most of its body is unsent.
     for _ in 0..5 {
-        let (told, answer, output) = put("--http2", "Authorization: Bearer nonsense", &[]);
-        assert!(told.starts_with("401 0 2 ") && answer.contains("unauthenticated"), "{told} {answer} {output:?}");
+        let (reported, response, output) = put("--http2", "Authorization: Bearer nonsense", &[]);
+        assert!(
+            reported.starts_with("401 0 2 ") && response.contains("unauthenticated"),
+            "{reported} {response} {output:?}"
+        );
     }
     // Concurrent requests on one connection.
     let urls: Vec<String> = (0..40).map(|_| format!("{}/read?path=/http2", cluster.url(follower))).collect();
@@ -226,22 +229,22 @@ async fn redirects_lead_to_https_and_http2_carries_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_that_has_run_out_is_named_at_both_ends() {
-    let (mut cluster, authority) = prepare(1, 0, EXPIRED).await;
+async fn expired_certificate_is_reported_by_client_and_server() {
+    let (mut cluster, authority) = prepare(1, 0, EXPIRED_YEAR).await;
     cluster.start_all();
-    let person = Person::of(&cluster);
+    let cli = CliUser::new(&cluster);
     until("it listens", async || TcpStream::connect(cluster.nodes[0].ports[0].address()).await.is_ok()).await;
     let ca = authority.file.to_str().expect("plain");
-    let said = person.fails(&["login", "admin", "--password", PASSWORD, "--ca-file", ca]);
-    assert!(said.contains("has expired"), "{said}");
+    let printed = cli.run_err(&["login", "admin", "--password", PASSWORD, "--ca-file", ca]);
+    assert!(printed.contains("has expired"), "{printed}");
     assert!(cluster.nodes[0].log_text().contains("the user-facing TLS certificate has expired"));
     let text = cluster.metrics(&cluster.nodes[0]).await;
     let days = text.lines().find_map(|line| line.strip_prefix("ringmaster_tls_certificate_days ")).expect("it is told");
     assert!(days.parse::<i64>().expect("a number") < 0, "{days}");
     // A valid certificate is loaded without a restart, and an expired one does not replace it.
-    show(cluster.dir.path(), 0, &authority.issue(GOOD));
+    install_certificate(cluster.dir.path(), 0, &authority.issue(VALID_YEAR));
     cluster.wait_ready().await;
-    show(cluster.dir.path(), 0, &authority.issue(EXPIRED));
+    install_certificate(cluster.dir.path(), 0, &authority.issue(EXPIRED_YEAR));
     until("it is refused", async || refused(&cluster).await == 1).await;
     cluster.wait_ready().await;
 }
@@ -255,7 +258,7 @@ async fn reloads(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_are_exchanged_under_load_without_a_failed_request() {
+async fn certificates_are_replaced_under_load_without_a_failed_request() {
     let (cluster, authority) = start(1, 1).await;
     let dir = cluster.dir.path();
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", noise(1, 50_000), &[]).await.0, 201);
@@ -270,8 +273,8 @@ async fn certificates_are_exchanged_under_load_without_a_failed_request() {
         load.push(tokio::spawn(async move {
             while !ends.load(Ordering::Relaxed) {
                 let whole = async {
-                    let answer = http.get(&url).bearer_auth(&token).send().await?.error_for_status()?;
-                    answer.bytes().await.map(|bytes| bytes.len())
+                    let response = http.get(&url).bearer_auth(&token).send().await?.error_for_status()?;
+                    response.bytes().await.map(|bytes| bytes.len())
                 };
                 match whole.await {
                     Ok(50_000) => drop(done.fetch_add(1, Ordering::Relaxed)),
@@ -285,7 +288,7 @@ async fn certificates_are_exchanged_under_load_without_a_failed_request() {
     }
     let mut seen = 0;
     for round in 0..3 {
-        show(dir, 0, &authority.issue(GOOD));
+        install_certificate(dir, 0, &authority.issue(VALID_YEAR));
         if round == 1 {
             let hung_up = Command::new("kill").args(["-HUP", &cluster.nodes[0].pid().to_string()]).status();
             assert!(hung_up.expect("kill runs").success());
@@ -293,12 +296,12 @@ async fn certificates_are_exchanged_under_load_without_a_failed_request() {
         until("another one is shown", async || reloads(&cluster).await > seen).await;
         seen = reloads(&cluster).await;
         // An unusable certificate is reported and otherwise ignored.
-        let (certificate, key) = authority.issue(GOOD);
-        let broken = [("nonsense".to_owned(), key), (certificate, authority.issue(GOOD).1)];
-        show(dir, 0, &broken[round % 2]);
+        let (certificate, key) = authority.issue(VALID_YEAR);
+        let broken = [("nonsense".to_owned(), key), (certificate, authority.issue(VALID_YEAR).1)];
+        install_certificate(dir, 0, &broken[round % 2]);
         until("the broken one is told of", async || refused(&cluster).await == 1).await;
     }
-    show(dir, 0, &authority.issue(GOOD));
+    install_certificate(dir, 0, &authority.issue(VALID_YEAR));
     until("the last one is shown", async || reloads(&cluster).await > seen && refused(&cluster).await == 0).await;
     let before = done.load(Ordering::Relaxed);
     until("the load goes on", async || done.load(Ordering::Relaxed) > before + 20).await;
@@ -311,8 +314,8 @@ async fn certificates_are_exchanged_under_load_without_a_failed_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_would_serve_others_in_clear_does_not_start() {
-    let (cluster, authority) = prepare(1, 0, GOOD).await;
+async fn refuses_to_serve_plaintext_on_a_public_address() {
+    let (cluster, authority) = prepare(1, 0, VALID_YEAR).await;
     let (dir, free) = (cluster.dir.path(), Port::take());
     let open = format!("node.listen={}", free.address().replace("127.0.0.1", "0.0.0.0"));
     let key = dir.join("key-0.pem");
@@ -328,16 +331,16 @@ async fn a_node_that_would_serve_others_in_clear_does_not_start() {
         assert!(!cluster.nodes[0].data.exists(), "nothing is touched before");
         String::from_utf8_lossy(&ended.stderr).into_owned()
     };
-    let said = refused(&[&open]);
-    assert!(said.contains("`tls.certificate`") && said.contains("`insecure = true`"), "{said}");
+    let printed = refused(&[&open]);
+    assert!(printed.contains("`tls.certificate`") && printed.contains("`insecure = true`"), "{printed}");
     let certificate = format!("tls.certificate={}", dir.join("certificate-0.pem").display());
     let named = format!("tls.key={}", key.display());
-    let said = refused(&[&certificate]);
-    assert!(said.contains("`tls.key` is not"), "{said}");
+    let printed = refused(&[&certificate]);
+    assert!(printed.contains("`tls.key` is not"), "{printed}");
     fs::set_permissions(&key, std::os::unix::fs::PermissionsExt::from_mode(0o640)).expect("set");
-    let said = refused(&[&certificate, &named]);
-    assert!(said.contains(&format!("chmod 600 {}", key.display())), "{said}");
-    write_secret(&key, &authority.issue(GOOD).1);
-    let said = refused(&[&certificate, &named]);
-    assert!(said.contains("cannot be used together"), "{said}");
+    let printed = refused(&[&certificate, &named]);
+    assert!(printed.contains(&format!("chmod 600 {}", key.display())), "{printed}");
+    write_secret(&key, &authority.issue(VALID_YEAR).1);
+    let printed = refused(&[&certificate, &named]);
+    assert!(printed.contains("cannot be used together"), "{printed}");
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::backup::quick;
+use crate::backup::fast_setup;
 use ringmaster_harness::{Cluster, User, files_below, noise, until};
 
 fn paths(trash: &Value) -> Vec<&str> {
@@ -14,7 +14,7 @@ fn paths(trash: &Value) -> Vec<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_deleted_comes_back_with_its_grants() {
+async fn restore_from_trash_keeps_grants() {
     let cluster = Cluster::start(3, 2).await;
     let admin = &cluster.admin;
     let bob = cluster.user("bob").await;
@@ -55,8 +55,8 @@ async fn what_was_deleted_comes_back_with_its_grants() {
     let id = cluster.get(0, "/trash").await.1["entries"][0]["file_id"].clone();
     assert_eq!(cluster.post(admin, 0, "/trash/empty", &json!({"fileid": 1})).await.0, 400);
     assert_eq!(cluster.put(admin, 0, "/write?path=/single", "another", &[]).await.0, 201);
-    let (status, answer) = cluster.post(admin, 1, "/trash/restore", &json!({"file_id": id})).await;
-    assert_eq!((status, &answer["code"]), (409, &json!("already_exists")), "{answer}");
+    let (status, response) = cluster.post(admin, 1, "/trash/restore", &json!({"file_id": id})).await;
+    assert_eq!((status, &response["code"]), (409, &json!("already_exists")), "{response}");
     assert_eq!(cluster.post(admin, 1, "/trash/restore", &json!({"file_id": id, "to": "a//b"})).await.0, 400);
     let (status, stat) = cluster.post(admin, 1, "/trash/restore", &json!({"file_id": id, "to": "/new/place"})).await;
     assert_eq!((status, &stat["path"]), (200, &json!("/new/place")), "{stat}");
@@ -66,7 +66,7 @@ async fn what_was_deleted_comes_back_with_its_grants() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_emptied_trash_leaves_no_byte() {
-    let cluster = Cluster::set_up(quick(3, 3)).await;
+    let cluster = Cluster::set_up(fast_setup(3, 3)).await;
     let admin = &cluster.admin;
     assert_eq!(cluster.post(admin, 0, "/admin/policy", &json!({"garbage_linger_ms": 0})).await.0, 200);
     for at in 0..5 {
@@ -103,7 +103,7 @@ async fn an_emptied_trash_leaves_no_byte() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_quota_refuses_before_the_body_has_come() {
+async fn quota_rejects_an_upload_before_its_body_arrives() {
     let cluster = Cluster::start(3, 2).await;
     let admin = &cluster.admin;
     let bob = cluster.user("bob").await;
@@ -120,16 +120,19 @@ async fn a_quota_refuses_before_the_body_has_come() {
         assert_eq!(usage, json!({"bytes": 10, "files": 1, "max_bytes": 1000, "max_files": 0}));
         // The upload is rejected without a body, and no file server is contacted.
         for call in ["/write?path=/big", "/update?path=/a"] {
-            let said = announce(&cluster, &bob, node, call, 100 << 20).await;
-            assert!(said.starts_with("HTTP/1.1 507") && said.contains("quota_exceeded"), "{call} at {node}: {said}");
+            let output = send_upload_head(&cluster, &bob, node, call, 100 << 20).await;
+            assert!(
+                output.starts_with("HTTP/1.1 507") && output.contains("quota_exceeded"),
+                "{call} at {node}: {output}"
+            );
         }
         // An upload of unknown length is aborted when it reaches the quota.
         let pieces =
             noise(2, 3 << 20).chunks(1 << 16).map(|piece| Ok::<_, std::io::Error>(piece.to_vec())).collect::<Vec<_>>();
         let body = reqwest::Body::wrap_stream(futures_util::stream::iter(pieces));
         let forward = [("Ringmaster-Routing", "forward")];
-        let (status, answer) = cluster.put(&bob, node, "/write?path=/long", body, &forward).await;
-        assert_eq!((status, &answer["code"]), (507, &json!("quota_exceeded")), "{answer}");
+        let (status, response) = cluster.put(&bob, node, "/write?path=/long", body, &forward).await;
+        assert_eq!((status, &response["code"]), (507, &json!("quota_exceeded")), "{response}");
     }
     until("what was broken off is gone", async || {
         cluster.blobs_on_disks().len() == 2
@@ -152,8 +155,8 @@ async fn a_quota_refuses_before_the_body_has_come() {
     // The policy's quota applies to users without their own.
     assert_eq!(cluster.post(admin, 0, "/admin/policy", &json!({"quota_files": 1})).await.0, 200);
     assert_eq!(cluster.put(admin, 0, "/write?path=/1", "1", &[]).await.0, 201);
-    let (status, answer) = cluster.put(admin, 2, "/write?path=/2", "2", &[]).await;
-    assert_eq!((status, &answer["code"]), (507, &json!("quota_exceeded")), "{answer}");
+    let (status, response) = cluster.put(admin, 2, "/write?path=/2", "2", &[]).await;
+    assert_eq!((status, &response["code"]), (507, &json!("quota_exceeded")), "{response}");
 
     assert_eq!(cluster.get_as(&bob, 0, "/admin/users").await.0, 403);
     let users = cluster.get(2, "/admin/users?limit=1").await.1;
@@ -170,7 +173,7 @@ async fn a_quota_refuses_before_the_body_has_come() {
 }
 
 /// Sends only the head of an upload and returns the raw response.
-async fn announce(cluster: &Cluster, user: &User, node: usize, call: &str, length: u64) -> String {
+async fn send_upload_head(cluster: &Cluster, user: &User, node: usize, call: &str, length: u64) -> String {
     let address = cluster.url(node).strip_prefix("http://").expect("a url").to_owned();
     let mut stream = tokio::net::TcpStream::connect(&address).await.expect("it listens");
     let head = format!(
@@ -179,15 +182,15 @@ async fn announce(cluster: &Cluster, user: &User, node: usize, call: &str, lengt
         user.token
     );
     stream.write_all(head.as_bytes()).await.expect("it is sent");
-    let (mut said, mut piece) = (String::new(), [0; 4096]);
-    let answered = tokio::time::timeout(Duration::from_secs(30), async {
-        while !said.contains("\"request_id\"") {
+    let (mut response, mut piece) = (String::new(), [0; 4096]);
+    let result = tokio::time::timeout(Duration::from_secs(30), async {
+        while !response.contains("\"request_id\"") {
             match stream.read(&mut piece).await {
                 Ok(0) | Err(_) => break,
-                Ok(length) => said.push_str(&String::from_utf8_lossy(&piece[..length])),
+                Ok(length) => response.push_str(&String::from_utf8_lossy(&piece[..length])),
             }
         }
     });
-    answered.await.unwrap_or_else(|_| panic!("no answer"));
-    said
+    result.await.unwrap_or_else(|_| panic!("no answer"));
+    response
 }

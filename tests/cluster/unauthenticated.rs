@@ -12,18 +12,18 @@ use tokio::net::TcpStream;
 use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, Setup};
 
 /// Maximum memory growth of a process that unauthenticated clients may cause, in bytes.
-const MEMORY: u64 = 128 << 20;
-const ANNOUNCED: usize = 900_000;
+const MAX_MEMORY_GROWTH: u64 = 128 << 20;
+const DECLARED_BYTES: usize = 900_000;
 
 fn address(cluster: &Cluster, node: usize) -> SocketAddr {
     cluster.nodes[node].ports[0].address().parse().expect("an address")
 }
 
 /// Sends a request that declares a large body, and only the first `bytes` of that body.
-async fn begin(to: SocketAddr, call: &str, bearer: Option<&str>, bytes: usize) -> TcpStream {
+async fn send_partial(to: SocketAddr, call: &str, bearer: Option<&str>, bytes: usize) -> TcpStream {
     let mut stream = TcpStream::connect(to).await.expect("it listens");
     let bearer = bearer.map_or(String::new(), |bearer| format!("Authorization: Bearer {bearer}\r\n"));
-    let head = format!("POST {call} HTTP/1.1\r\nHost: {to}\r\n{bearer}Content-Length: {ANNOUNCED}\r\n\r\n");
+    let head = format!("POST {call} HTTP/1.1\r\nHost: {to}\r\n{bearer}Content-Length: {DECLARED_BYTES}\r\n\r\n");
     let body = format!("{{\"path\": \"/{}", "a".repeat(bytes.saturating_sub(11)));
     let _ = stream.write_all(head.as_bytes()).await;
     let _ = stream.write_all(body.as_bytes()).await;
@@ -31,30 +31,30 @@ async fn begin(to: SocketAddr, call: &str, bearer: Option<&str>, bytes: usize) -
 }
 
 /// Reads a response and returns its status and error code.
-async fn answer(stream: &mut TcpStream) -> (u16, Value) {
-    let mut told = Vec::new();
+async fn read_response(stream: &mut TcpStream) -> (u16, Value) {
+    let mut received = Vec::new();
     let reading = async {
         loop {
             let mut piece = [0; 4096];
             match stream.read(&mut piece).await {
-                Ok(read @ 1..) => told.extend_from_slice(&piece[..read]),
+                Ok(read @ 1..) => received.extend_from_slice(&piece[..read]),
                 _ => break,
             }
-            let text = String::from_utf8_lossy(&told);
+            let text = String::from_utf8_lossy(&received);
             if text.split_once("\r\n\r\n").is_some_and(|(_, body)| body.ends_with('}')) {
                 break;
             }
         }
     };
     tokio::time::timeout(DEADLINE, reading).await.expect("it is answered");
-    let text = String::from_utf8_lossy(&told).into_owned();
+    let text = String::from_utf8_lossy(&received).into_owned();
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer: {text}"));
     let problem: Value = serde_json::from_str(body).unwrap_or(Value::Null);
     (head[9..12].parse().expect("a status"), problem["code"].clone())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_more_of_a_body_is_read_than_a_login_has_before_its_sender_is_known() {
+async fn body_size_is_limited_before_authentication() {
     let cluster = Cluster::start(1, 1).await;
     let to = address(&cluster, 0);
     for (call, bearer, status, code) in [
@@ -66,80 +66,80 @@ async fn no_more_of_a_body_is_read_than_a_login_has_before_its_sender_is_known()
         ("/admin/policy", Some("0123456789abcdef"), 401, "unauthenticated"),
         ("/share", Some("0123456789abcdef"), 401, "unauthenticated"),
     ] {
-        let mut stream = begin(to, call, bearer, 20_000).await;
-        assert_eq!(answer(&mut stream).await, (status, json!(code)), "{call} as {bearer:?}");
+        let mut stream = send_partial(to, call, bearer, 20_000).await;
+        assert_eq!(read_response(&mut stream).await, (status, json!(code)), "{call} as {bearer:?}");
     }
     // A request without credentials is rejected without waiting for its body.
     for call in ["/mkdir", "/share", "/admin/members", "/admin/join-token"] {
-        let mut stream = begin(to, call, None, 0).await;
-        assert_eq!(answer(&mut stream).await, (401, json!("unauthenticated")), "{call}");
+        let mut stream = send_partial(to, call, None, 0).await;
+        assert_eq!(read_response(&mut stream).await, (401, json!("unauthenticated")), "{call}");
     }
     // An authenticated client's body is read completely.
-    let mut stream = begin(to, "/mkdir", Some(&cluster.admin.token), 20_000).await;
-    stream.write_all("a".repeat(ANNOUNCED - 20_002).as_bytes()).await.expect("it is taken");
+    let mut stream = send_partial(to, "/mkdir", Some(&cluster.admin.token), 20_000).await;
+    stream.write_all("a".repeat(DECLARED_BYTES - 20_002).as_bytes()).await.expect("it is taken");
     stream.write_all(b"\"}").await.expect("it is taken");
-    assert_eq!(answer(&mut stream).await, (400, json!("invalid_path")));
+    assert_eq!(read_response(&mut stream).await, (400, json!("invalid_path")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn half_bodies_of_strangers_take_no_memory() {
+async fn partial_unauthenticated_bodies_use_bounded_memory() {
     let cluster = Cluster::start(1, 1).await;
     let (to, before) = (address(&cluster, 0), cluster.nodes[0].peak_memory());
     let sending = (0..600).map(|at| async move {
         let bearer = "0".repeat(32 + at % 2);
         let (call, bearer) = [("/mkdir", Some(bearer.as_str())), ("/login", None)][at % 2];
-        begin(to, call, bearer, 500_000).await
+        send_partial(to, call, bearer, 500_000).await
     });
     let held = tokio::time::timeout(DEADLINE, futures_util::future::join_all(sending)).await.expect("all are sent");
     let grown = cluster.nodes[0].peak_memory() - before;
     println!("600 half bodies of 500 kB: {} MiB more", grown >> 20);
-    assert!(grown < MEMORY, "{grown} bytes");
+    assert!(grown < MAX_MEMORY_GROWTH, "{grown} bytes");
     assert_eq!(cluster.get(0, "/all").await.0, 200);
     drop(held);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unfinished_requests_share_a_budget_and_the_rest_is_told_to_come_back() {
+async fn unfinished_requests_beyond_the_budget_are_shed() {
     let setup = Setup::new(1, 1).with("RINGMASTER__CONNECTIONS__UNFINISHED", "4MiB");
     let cluster = Cluster::set_up(setup).await;
     let (to, token) = (address(&cluster, 0), cluster.admin.token.as_str());
-    let sending = (0..6).map(|_| begin(to, "/mkdir", Some(token), 890_000));
+    let sending = (0..6).map(|_| send_partial(to, "/mkdir", Some(token), 890_000));
     let mut held = futures_util::future::join_all(sending).await;
-    let answers = held.iter_mut().map(answer);
+    let responses = held.iter_mut().map(read_response);
     // Four requests fit the budget and later time out. The others are rejected at once.
-    let answers = futures_util::future::join_all(answers).await;
-    assert!(answers.contains(&(503, json!("overloaded"))), "{answers:?}");
+    let responses = futures_util::future::join_all(responses).await;
+    assert!(responses.contains(&(503, json!("overloaded"))), "{responses:?}");
     assert_eq!(cluster.metric(0, "ringmaster_unfinished_bytes").await, 0);
-    let (status, said) = cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/after"})).await;
-    assert_eq!(status, 201, "{said}");
+    let (status, reply) = cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/after"})).await;
+    assert_eq!(status, 201, "{reply}");
 }
 
 /// A client that connects from this loopback address.
-fn from(address: [u8; 4]) -> reqwest::Client {
+fn client_from(address: [u8; 4]) -> reqwest::Client {
     let client = ringmaster::trust::http().local_address(IpAddr::from(address)).timeout(DEADLINE);
     client.build().expect("a client")
 }
 
 async fn log_in(http: &reqwest::Client, url: &str, name: &str, password: &str) -> (StatusCode, Option<u64>) {
     let body = json!({"username": name, "password": password});
-    let answer = http.post(format!("{url}/login")).json(&body).send().await.expect("an answer");
-    let after = answer.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
-    (answer.status(), after)
+    let response = http.post(format!("{url}/login")).json(&body).send().await.expect("an answer");
+    let after = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
+    (response.status(), after)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_guesses_waits_longer_each_time_and_the_owner_never() {
+async fn guesses_back_off_without_locking_out_the_owner() {
     let cluster = Cluster::start(1, 1).await;
     let url = cluster.url(0);
     // The user logs in from the default address, which becomes known.
     cluster.user("anna").await;
-    let (guesser, other) = (from([127, 0, 0, 9]), from([127, 0, 0, 10]));
+    let (guesser, other) = (client_from([127, 0, 0, 9]), client_from([127, 0, 0, 10]));
     let mut wrong = 0;
     let first = loop {
         match log_in(&guesser, url, "anna", "a wrong password").await {
             (StatusCode::UNAUTHORIZED, _) => wrong += 1,
             (StatusCode::TOO_MANY_REQUESTS, Some(after)) => break after,
-            told => panic!("{told:?}"),
+            received => panic!("{received:?}"),
         }
         assert!(wrong <= 11, "nobody slows the guesser down");
     };
@@ -156,7 +156,7 @@ async fn who_guesses_waits_longer_each_time_and_the_owner_never() {
                 tokio::time::sleep(Duration::from_secs(after)).await;
             }
             (StatusCode::UNAUTHORIZED, _) => tries += 1,
-            told => panic!("{told:?}"),
+            received => panic!("{received:?}"),
         }
         assert!(tries < 20, "{waits:?}");
     }
@@ -166,14 +166,14 @@ async fn who_guesses_waits_longer_each_time_and_the_owner_never() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn guessers_take_no_memory_and_a_right_login_comes_through() {
+async fn guessing_uses_bounded_memory_and_valid_logins_succeed() {
     let cluster = Cluster::start(1, 1).await;
     let url = cluster.url(0).to_owned();
     cluster.user("anna").await;
     let before = cluster.nodes[0].peak_memory();
     let guessers: Vec<_> = (0..32_u8)
         .map(|at| {
-            let (http, url) = (from([127, 0, 1, 1 + at]), url.clone());
+            let (http, url) = (client_from([127, 0, 1, 1 + at]), url.clone());
             tokio::spawn(async move {
                 let mut seen = Vec::new();
                 for guess in 0..15 {
@@ -193,30 +193,30 @@ async fn guessers_take_no_memory_and_a_right_login_comes_through() {
     }
     let grown = cluster.nodes[0].peak_memory() - before;
     println!("480 wrong logins of 32 addresses: {} MiB more", grown >> 20);
-    assert!(grown < MEMORY, "{grown} bytes");
+    assert!(grown < MAX_MEMORY_GROWTH, "{grown} bytes");
 }
 
 /// One user runs ten writers and readers while another sends a thousand large listings.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flood_of_listings_is_shed_and_the_rest_goes_on() {
+async fn listing_flood_is_shed_and_other_requests_succeed() {
     let cluster = Cluster::set_up(Setup::new(1, 1).with("RINGMASTER__SHEDDING__LISTINGS", "4")).await;
     let anna = cluster.user("anna").await;
     for at in 0..200 {
-        let (status, said) = cluster.post(&anna, 0, "/mkdir", &json!({"path": format!("/{at}")})).await;
-        assert_eq!(status, 201, "{said}");
+        let (status, reply) = cluster.post(&anna, 0, "/mkdir", &json!({"path": format!("/{at}")})).await;
+        assert_eq!(status, 201, "{reply}");
     }
     let url = format!("{}/list?path=/&limit=1000", cluster.url(0));
     let listing = |_| async { cluster.http.get(&url).bearer_auth(&anna.token).send().await.expect("an answer") };
     let floods = async {
         let mut shed = 0;
         for _ in 0..5 {
-            for answer in futures_util::future::join_all((0..200).map(listing)).await {
-                if answer.status() == StatusCode::OK {
+            for response in futures_util::future::join_all((0..200).map(listing)).await {
+                if response.status() == StatusCode::OK {
                     continue;
                 }
-                assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
-                assert_eq!(answer.headers()["retry-after"], "1");
-                assert_eq!(answer.json::<Value>().await.expect("a problem")["code"], json!("overloaded"));
+                assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
+                assert_eq!(response.headers()["retry-after"], "1");
+                assert_eq!(response.json::<Value>().await.expect("a problem")["code"], json!("overloaded"));
                 shed += 1;
             }
         }
@@ -225,8 +225,8 @@ async fn a_flood_of_listings_is_shed_and_the_rest_goes_on() {
     let others = async {
         for at in 0..20 {
             let path = format!("/mine-{at}");
-            let (status, said) = cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": path})).await;
-            assert_eq!(status, 201, "{said}");
+            let (status, reply) = cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": path})).await;
+            assert_eq!(status, 201, "{reply}");
             assert_eq!(cluster.get(0, &format!("/stat?path={path}")).await.0, 200);
         }
     };
@@ -242,13 +242,13 @@ async fn a_flood_of_listings_is_shed_and_the_rest_goes_on() {
 
 /// One user keeps 40 listings in flight against a limit of eight, while another lists occasionally.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_takes_all_places_of_a_class_leaves_some_to_others() {
+async fn one_user_cannot_take_all_slots_of_a_request_class() {
     let cluster = Cluster::set_up(Setup::new(1, 1).with("RINGMASTER__SHEDDING__LISTINGS", "8")).await;
     let (anna, ben) = (cluster.user("anna").await, cluster.user("ben").await);
     for user in [&anna, &ben] {
         for at in 0..200 {
-            let (status, said) = cluster.post(user, 0, "/mkdir", &json!({"path": format!("/{at}")})).await;
-            assert_eq!(status, 201, "{said}");
+            let (status, reply) = cluster.post(user, 0, "/mkdir", &json!({"path": format!("/{at}")})).await;
+            assert_eq!(status, 201, "{reply}");
         }
     }
     let url = format!("{}/list?path=/&limit=1000", cluster.url(0));
@@ -257,13 +257,13 @@ async fn who_takes_all_places_of_a_class_leaves_some_to_others() {
     let greedy = futures_util::future::join_all((0..40).map(|_| async {
         let mut refused = 0_u64;
         while !done.load(Ordering::Relaxed) {
-            let answer = list(&anna.token).await;
-            if answer.status() != StatusCode::OK {
-                assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
-                assert_eq!(answer.headers()["retry-after"], "1");
+            let response = list(&anna.token).await;
+            if response.status() != StatusCode::OK {
+                assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
+                assert_eq!(response.headers()["retry-after"], "1");
                 refused += 1;
             }
-            answer.bytes().await.expect("whole");
+            response.bytes().await.expect("whole");
         }
         refused
     }));
@@ -285,15 +285,18 @@ async fn who_takes_all_places_of_a_class_leaves_some_to_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_form_of_many_fields_is_refused_before_it_costs_much() {
+async fn form_with_many_fields_is_rejected_early() {
     let cluster = Cluster::start(1, 1).await;
     let field = "--x\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n";
     let form =
         format!("{}--x\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nbytes\r\n--x--\r\n", field.repeat(200));
     let content_type = ("content-type", "multipart/form-data; boundary=x");
-    let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/form", form.clone(), &[content_type]).await;
-    assert!(status == 400 && said["detail"].as_str().is_some_and(|told| told.contains("too many fields")), "{said}");
+    let (status, reply) = cluster.put(&cluster.admin, 0, "/write?path=/form", form.clone(), &[content_type]).await;
+    assert!(
+        status == 400 && reply["detail"].as_str().is_some_and(|received| received.contains("too many fields")),
+        "{reply}"
+    );
     let few = form.replacen(&field.repeat(150), "", 1);
-    let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/form", few, &[content_type]).await;
-    assert_eq!(status, 201, "{said}");
+    let (status, reply) = cluster.put(&cluster.admin, 0, "/write?path=/form", few, &[content_type]).await;
+    assert_eq!(status, 201, "{reply}");
 }

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::detection::quick;
+use crate::detection::fast_detection;
 use ringmaster_harness::{Cluster, noise, until};
 
 /// Makes writes fail by replacing the server's `tmp` directory with a file. Unlike permissions, this also stops root.
-fn refuse(cluster: &Cluster, server: usize) {
+fn refuse_writes(cluster: &Cluster, server: usize) {
     let tmp = cluster.servers[server].data.join("tmp");
     // An upload that has just ended may leave its files a moment longer.
     let start = Instant::now();
@@ -21,7 +21,7 @@ fn refuse(cluster: &Cluster, server: usize) {
     fs::write(&tmp, "").expect("a plain file is there");
 }
 
-fn mend(cluster: &Cluster, server: usize) {
+fn allow_writes(cluster: &Cluster, server: usize) {
     let tmp = cluster.servers[server].data.join("tmp");
     fs::remove_file(&tmp).expect("the file goes");
     fs::create_dir(&tmp).expect("the directory is back");
@@ -35,21 +35,21 @@ async fn row(cluster: &Cluster, node: usize, server: usize) -> Value {
 }
 
 fn ring_status(cluster: &Cluster) -> String {
-    let shown = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
+    let output = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(["ring", "status", "--url", cluster.url(0)])
         .env("RINGMASTER_TOKEN", &cluster.admin.token)
         .output()
         .expect("the command runs");
-    String::from_utf8_lossy(&shown.stdout).into_owned()
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn uploads_go_on_past_a_disk_that_refuses_and_it_is_taken_back_by_itself() {
-    let cluster = Cluster::set_up(quick(3, 2).without_packs()).await;
+async fn uploads_avoid_an_unwritable_disk_until_it_recovers() {
+    let cluster = Cluster::set_up(fast_detection(3, 2).without_packs()).await;
     let old = noise(1, 100_000);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/old", &old).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/old", &old).await.0, 201);
     let id = row(&cluster, 0, 1).await["server_id"].as_u64().expect("an id");
-    refuse(&cluster, 1);
+    refuse_writes(&cluster, 1);
 
     // The first upload hits the fault, and waits until the directory knows of it.
     let follower = cluster.follower().await;
@@ -82,16 +82,16 @@ async fn uploads_go_on_past_a_disk_that_refuses_and_it_is_taken_back_by_itself()
         assert!(text.contains(&line), "{text}");
     }
     assert!(cluster.metrics(&cluster.servers[1]).await.contains("\nringmaster_fileserver_writable 0\n"));
-    let shown = ring_status(&cluster);
-    assert!(shown.contains("disk not writable (Not a directory") && shown.contains("blocked"), "{shown}");
-    let (status, said) = cluster.post(&cluster.admin, 0, "/admin/rebalance", &json!({})).await;
-    assert_eq!(status, 507, "{said}");
+    let output = ring_status(&cluster);
+    assert!(output.contains("disk not writable (Not a directory") && output.contains("blocked"), "{output}");
+    let (status, reply) = cluster.post(&cluster.admin, 0, "/admin/rebalance", &json!({})).await;
+    assert_eq!(status, 507, "{reply}");
     let why = format!("file server {id} cannot write");
-    assert!(said["detail"].as_str().is_some_and(|detail| detail.contains(&why)), "{said}");
+    assert!(reply["detail"].as_str().is_some_and(|detail| detail.contains(&why)), "{reply}");
     // Existing files remain readable.
     assert_eq!(cluster.read(&cluster.admin, follower, "/old").await.as_ref(), Ok(&old));
 
-    mend(&cluster, 1);
+    allow_writes(&cluster, 1);
     for node in 0..3 {
         until("it is taken back", async || {
             let row = row(&cluster, node, 1).await;
@@ -99,7 +99,7 @@ async fn uploads_go_on_past_a_disk_that_refuses_and_it_is_taken_back_by_itself()
         })
         .await;
     }
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
     let log = cluster.nodes[0].log_text();
     for change in ["change=\"refuses\"", "change=\"writes\""] {
         assert!(log.contains(change), "{change}");
@@ -107,18 +107,18 @@ async fn uploads_go_on_past_a_disk_that_refuses_and_it_is_taken_back_by_itself()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_every_disk_refuses_it_is_said_so_and_reads_go_on() {
-    let cluster = Cluster::set_up(quick(1, 2).without_packs()).await;
+async fn writes_fail_clearly_and_reads_work_when_all_disks_are_unwritable() {
+    let cluster = Cluster::set_up(fast_detection(1, 2).without_packs()).await;
     let old = noise(1, 100_000);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/old", &old).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/old", &old).await.0, 201);
     for server in 0..2 {
-        refuse(&cluster, server);
+        refuse_writes(&cluster, server);
     }
     until("it is refused with the reason", async || {
-        let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/new", "bytes", &[]).await;
-        let detail = said["detail"].as_str().unwrap_or_default();
-        assert!(status == 503 || status == 507, "{status} {said}");
-        assert!(status == 507 || detail.contains("does not accept writes"), "{said}");
+        let (status, reply) = cluster.put(&cluster.admin, 0, "/write?path=/new", "bytes", &[]).await;
+        let detail = reply["detail"].as_str().unwrap_or_default();
+        assert!(status == 503 || status == 507, "{status} {reply}");
+        assert!(status == 507 || detail.contains("does not accept writes"), "{reply}");
         status == 507
             && detail.contains("file server 1 cannot write (Not a directory")
             && detail.contains("file server 2 cannot write")
@@ -126,7 +126,7 @@ async fn where_every_disk_refuses_it_is_said_so_and_reads_go_on() {
     .await;
     assert_eq!(cluster.read(&cluster.admin, 0, "/old").await.as_ref(), Ok(&old));
     for server in 0..2 {
-        mend(&cluster, server);
+        allow_writes(&cluster, server);
     }
     until("it is taken again", async || {
         cluster.put(&cluster.admin, 0, "/write?path=/new", "bytes", &[]).await.0 == 201

@@ -6,8 +6,9 @@ use crate::accounts::out;
 use ringmaster_harness::{Cluster, PASSWORD, User, until};
 
 async fn login(cluster: &Cluster, node: usize, body: &Value) -> (u16, Value) {
-    let answer = cluster.http.post(format!("{}/login", cluster.url(node))).json(body).send().await.expect("an answer");
-    (answer.status().as_u16(), answer.json().await.expect("JSON"))
+    let response =
+        cluster.http.post(format!("{}/login", cluster.url(node))).json(body).send().await.expect("an answer");
+    (response.status().as_u16(), response.json().await.expect("JSON"))
 }
 
 fn user(login: &Value) -> User {
@@ -15,7 +16,7 @@ fn user(login: &Value) -> User {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_added_user_sets_a_password_by_the_code_and_so_does_one_who_forgot_it() {
+async fn one_time_code_sets_a_new_or_forgotten_password() {
     let cluster = Cluster::start(3, 0).await;
     out(&cluster, Some(&cluster.admin), &["policy", "set", "signup_mode=closed"], 0);
     let code = out(&cluster, Some(&cluster.admin), &["users", "add", "eve"], 0).trim().to_owned();
@@ -42,14 +43,14 @@ async fn an_added_user_sets_a_password_by_the_code_and_so_does_one_who_forgot_it
         assert_eq!(cluster.get_as(&eve, node, "/usage").await.0, 401, "sessions ended");
         assert_eq!(login(&cluster, node, &json!({"username": "eve", "password": PASSWORD})).await.0, 401);
     }
-    let told = out(&cluster, None, &["login", "eve", "--code", &code, "--password", "yet another one"], 0);
-    assert!(told.starts_with("logged in as eve"), "{told}");
+    let is_logged = out(&cluster, None, &["login", "eve", "--code", &code, "--password", "yet another one"], 0);
+    assert!(is_logged.starts_with("logged in as eve"), "{is_logged}");
     assert_eq!(login(&cluster, 0, &json!({"username": "eve", "password": "yet another one"})).await.0, 200);
     assert_eq!(cluster.post(&eve, 0, "/admin/users", &json!({"username": "mallory"})).await.0, 401);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_sessions_of_who_is_disabled_end_at_once_at_every_node() {
+async fn disabling_a_user_ends_their_sessions_at_every_node() {
     let cluster = Cluster::start(3, 2).await;
     let bob = cluster.user("bob").await;
     assert_eq!(cluster.put(&bob, 0, "/write?path=/a", "bytes", &[]).await.0, 201);
@@ -61,8 +62,8 @@ async fn the_sessions_of_who_is_disabled_end_at_once_at_every_node() {
     assert_eq!(out(&cluster, Some(&cluster.admin), &["users", "disable", "bob"], 0), "bob disabled\n");
     for node in 0..3 {
         assert_eq!(cluster.get_as(&bob, node, "/usage").await.0, 401, "at node {node}");
-        let (status, answer) = login(&cluster, node, &json!({"username": "bob", "password": PASSWORD})).await;
-        assert_eq!((status, answer["code"].as_str()), (403, Some("forbidden")), "{answer}");
+        let (status, response) = login(&cluster, node, &json!({"username": "bob", "password": PASSWORD})).await;
+        assert_eq!((status, response["code"].as_str()), (403, Some("forbidden")), "{response}");
         let wrong = json!({"username": "bob", "password": "wrong password"});
         assert_eq!(login(&cluster, node, &wrong).await.0, 401, "who does not know the password learns nothing");
     }
@@ -77,21 +78,21 @@ async fn the_sessions_of_who_is_disabled_end_at_once_at_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_removed_user_had_is_handed_over_though_leaders_die() {
+async fn removed_users_files_are_transferred_across_leader_failures() {
     let mut cluster = Cluster::start(3, 2).await;
     let (bob, eve) = (cluster.user("bob").await, cluster.user("eve").await);
     for number in 0..300 {
         let mkdir = json!({"path": format!("/d{}/{number}/x/y/z", number % 5)});
-        assert_eq!(cluster.insist(&bob, number % 3, "/mkdir", &mkdir).await.0, 201);
+        assert_eq!(cluster.post_with_retry(&bob, number % 3, "/mkdir", &mkdir).await.0, 201);
     }
     for number in 0..20 {
         let call = format!("/write?path=/d{}/file-{number}", number % 5);
-        assert_eq!(cluster.insist_put(&bob, 0, &call, format!("bytes {number}").as_bytes()).await.0, 201);
+        assert_eq!(cluster.put_with_retry(&bob, 0, &call, format!("bytes {number}").as_bytes()).await.0, 201);
     }
     let remove = json!({"username": "bob", "heir": "eve"});
     assert_eq!(cluster.post(&eve, 0, "/admin/users/remove", &remove).await.0, 403);
-    let (status, told) = cluster.insist(&cluster.admin, 0, "/admin/users/remove", &remove).await;
-    assert_eq!((status, told["heir"].as_str()), (202, Some("eve")), "{told}");
+    let (status, is_logged) = cluster.post_with_retry(&cluster.admin, 0, "/admin/users/remove", &remove).await;
+    assert_eq!((status, is_logged["heir"].as_str()), (202, Some("eve")), "{is_logged}");
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
     let node = (leader + 1) % 3;
@@ -117,7 +118,7 @@ async fn what_a_removed_user_had_is_handed_over_though_leaders_die() {
     let usage = cluster.get_as(&eve, leader, "/usage").await.1;
     assert_eq!(usage["files"], 20, "{usage}");
     let delete = json!({"path": "/bob", "recursive": true, "permanently": true});
-    assert_eq!(cluster.insist(&eve, node, "/delete", &delete).await.0, 204, "it is all hers to remove");
+    assert_eq!(cluster.post_with_retry(&eve, node, "/delete", &delete).await.0, 204, "it is all hers to remove");
 
     // Removal with the CLI, which moves the files to the admin's trash.
     out(&cluster, Some(&cluster.admin), &["users", "add", "carl"], 0);
@@ -128,7 +129,7 @@ async fn what_a_removed_user_had_is_handed_over_though_leaders_die() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_receiver_leaves_a_share_and_the_lock_goes_with_it() {
+async fn leaving_a_share_releases_its_locks() {
     let cluster = Cluster::start(3, 2).await;
     let receiver = cluster.user("bob").await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/d/a", "bytes", &[]).await.0, 201);
@@ -151,7 +152,7 @@ async fn a_receiver_leaves_a_share_and_the_lock_goes_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_audit_tells_who_did_what() {
+async fn audit_log_records_users_and_actions() {
     let cluster = Cluster::start(3, 2).await;
     let bob = cluster.user("bob").await;
     assert_eq!(cluster.put(&bob, 0, "/write?path=/a", "bytes", &[]).await.0, 201);
@@ -159,9 +160,9 @@ async fn the_audit_tells_who_did_what() {
     assert_eq!(cluster.post(&bob, 1, "/share", &share).await.0, 200);
     assert_eq!(cluster.post(&bob, 2, "/delete", &json!({"path": "/nothing"})).await.0, 404);
     out(&cluster, Some(&cluster.admin), &["users", "disable", "bob"], 0);
-    let (status, told) = cluster.get(2, "/admin/audit").await;
-    assert_eq!(status, 200, "{told}");
-    let entries = told["entries"].as_array().expect("entries");
+    let (status, is_logged) = cluster.get(2, "/admin/audit").await;
+    assert_eq!(status, 200, "{is_logged}");
+    let entries = is_logged["entries"].as_array().expect("entries");
     let seen: Vec<_> =
         entries.iter().map(|entry| (&entry["by"], &entry["what"], &entry["on"], &entry["from"])).collect();
     let here = json!("127.0.0.1");
@@ -181,6 +182,6 @@ async fn the_audit_tells_who_did_what() {
     let carl = cluster.user("carl").await;
     assert_eq!(cluster.get_as(&carl, 0, "/admin/audit").await.0, 403);
     // Checks every node, because the leader may have changed.
-    let told = |node: &ringmaster_harness::Process| node.log_text().contains("audit log head");
-    until("a leader logs the head", async || cluster.nodes.iter().any(told)).await;
+    let is_logged = |node: &ringmaster_harness::Process| node.log_text().contains("audit log head");
+    until("a leader logs the head", async || cluster.nodes.iter().any(is_logged)).await;
 }

@@ -3,8 +3,8 @@
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
-use crate::backup::quick;
-use crate::idempotency::keyed;
+use crate::backup::fast_setup;
+use crate::idempotency::post_with_key;
 use ringmaster_harness::{Cluster, User, noise, until};
 
 async fn read(cluster: &Cluster, user: &User, node: usize, query: &str, headers: &[(&str, &str)]) -> Response {
@@ -13,8 +13,8 @@ async fn read(cluster: &Cluster, user: &User, node: usize, query: &str, headers:
     request.send().await.expect("an answer")
 }
 
-fn header(answer: &Response, name: &str) -> String {
-    answer.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned()
+fn header(response: &Response, name: &str) -> String {
+    response.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned()
 }
 
 /// Each version number, and whether that version expires.
@@ -82,13 +82,13 @@ async fn an_old_version_is_read_and_comes_back_through_every_node() {
         let texts = ["the first", "the second", "the third"];
         assert_eq!(cluster.read(admin, (node + 1) % 3, "/a").await, Ok(texts[node].as_bytes().to_vec()));
     }
-    let (status, answer) = cluster.post(admin, 1, "/versions/restore", &back(6)).await;
-    assert_eq!((status, &answer["code"]), (400, &json!("invalid_request")), "it is there: {answer}");
+    let (status, response) = cluster.post(admin, 1, "/versions/restore", &back(6)).await;
+    assert_eq!((status, &response["code"]), (400, &json!("invalid_request")), "it is there: {response}");
     assert_eq!(cluster.post(admin, 1, "/versions/restore", &back(99)).await.0, 404);
     assert_eq!(cluster.post(&bob, 1, "/versions/restore", &json!({"file_id": id, "version": 1})).await.0, 403);
     let request = cluster.http.post(format!("{}/versions/restore", cluster.url(2))).bearer_auth(&admin.token);
-    let answer = request.json(&back(5)).header("If-Match", format!("\"{id}-5\"")).send().await.expect("an answer");
-    assert_eq!(answer.status(), 412, "another version is there");
+    let response = request.json(&back(5)).header("If-Match", format!("\"{id}-5\"")).send().await.expect("an answer");
+    assert_eq!(response.status(), 412, "another version is there");
 
     let held = cluster.post(admin, 0, "/lock", &json!({"path": "/a"})).await.1;
     assert_eq!(cluster.post(admin, 1, "/versions/restore", &back(5)).await.0, 423);
@@ -98,7 +98,7 @@ async fn an_old_version_is_read_and_comes_back_through_every_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_moves_no_byte_and_outlives_the_original() {
-    let cluster = Cluster::set_up(quick(3, 3)).await;
+    let cluster = Cluster::set_up(fast_setup(3, 3)).await;
     let admin = &cluster.admin;
     let policy = json!({"garbage_linger_ms": 0});
     assert_eq!(cluster.post(admin, 0, "/admin/policy", &policy).await.0, 200);
@@ -107,9 +107,9 @@ async fn a_copy_moves_no_byte_and_outlives_the_original() {
     let disks = cluster.blobs_on_disks();
     assert_eq!(disks.len(), 2);
     let bob = cluster.user("bob").await;
-    let (status, answer) =
+    let (status, response) =
         cluster.post(&bob, 0, "/copy", &json!({"owner": "admin", "path": "/large", "to": "/b"})).await;
-    assert_eq!(status, 404, "bob may not read it: {answer}");
+    assert_eq!(status, 404, "bob may not read it: {response}");
     let grant = json!({"path": "/large", "username": "bob", "permission": "read"});
     assert_eq!(cluster.post(admin, 0, "/share", &grant).await.0, 200);
 
@@ -122,8 +122,8 @@ async fn a_copy_moves_no_byte_and_outlives_the_original() {
         assert_eq!((status, &stat["owner"]), (201, &json!("bob")), "{stat}");
         let taken = json!({"path": "/large", "to": format!("/x/{node}")});
         assert_eq!(cluster.post(admin, node, "/copy", &taken).await.0, 409);
-        let (status, answer) = cluster.post(admin, node, "/copy", &json!({"path": "/x", "to": "/y"})).await;
-        assert_eq!((status, &answer["code"]), (400, &json!("invalid_request")), "a directory: {answer}");
+        let (status, response) = cluster.post(admin, node, "/copy", &json!({"path": "/x", "to": "/y"})).await;
+        assert_eq!((status, &response["code"]), (400, &json!("invalid_request")), "a directory: {response}");
     }
     // Copying into another user's tree needs a grant there.
     let into = json!({"owner": "admin", "path": "/large", "to": "/x/bobs", "to_owner": "admin"});
@@ -156,7 +156,7 @@ async fn a_copy_moves_no_byte_and_outlives_the_original() {
 
 /// An idempotency key has one effect and one response under any leader.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeat_under_the_next_leader_has_the_same_answer() {
+async fn retry_under_a_new_leader_gets_the_same_response() {
     let mut cluster = Cluster::start(3, 2).await;
     let admin = cluster.admin.clone();
     for path in ["/a", "/gone", "/gone too"] {
@@ -176,28 +176,29 @@ async fn a_repeat_under_the_next_leader_has_the_same_answer() {
         ("/trash/empty", json!({}), 200),
         ("/admin/quota", json!({"username": "admin", "max_files": 100}), 200),
     ];
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let leader = cluster.leader().await;
     for (at, (call, body, expected)) in calls.iter().enumerate() {
-        let (status, answer) = keyed(&cluster, at % 3, call, body, &format!("key-{at}")).await;
-        assert_eq!(status, *expected, "{call}: {answer}");
-        answers.push(answer);
+        let (status, response) = post_with_key(&cluster, at % 3, call, body, &format!("key-{at}")).await;
+        assert_eq!(status, *expected, "{call}: {response}");
+        responses.push(response);
     }
-    assert_eq!(answers[3], json!({"removed": 1, "more": false}));
+    assert_eq!(responses[3], json!({"removed": 1, "more": false}));
     cluster.nodes[leader].kill();
     until("another node leads", async || cluster.leader().await != leader).await;
     for node in (0..3).filter(|node| *node != leader) {
         for (at, (call, body, expected)) in calls.iter().enumerate() {
-            let again = keyed(&cluster, node, call, body, &format!("key-{at}")).await;
+            let again = post_with_key(&cluster, node, call, body, &format!("key-{at}")).await;
             // A retried admin call returns the current settings.
-            let fields = if call.starts_with("/admin") { json!({"max_files": 100}) } else { answers[at].clone() };
+            let fields = if call.starts_with("/admin") { json!({"max_files": 100}) } else { responses[at].clone() };
             assert_eq!(again.0, *expected, "{call} at node {node}");
             for (name, value) in fields.as_object().expect("fields") {
                 assert_eq!(again.1[name], *value, "{call} at node {node}: {name}");
             }
         }
-        let (status, answer) = keyed(&cluster, node, "/copy", &json!({"path": "/a", "to": "/other"}), "key-0").await;
-        assert_eq!((status, &answer["code"]), (422, &json!("idempotency_key_reused")), "{answer}");
+        let (status, response) =
+            post_with_key(&cluster, node, "/copy", &json!({"path": "/a", "to": "/other"}), "key-0").await;
+        assert_eq!((status, &response["code"]), (422, &json!("idempotency_key_reused")), "{response}");
     }
     let node = cluster.leader().await;
     assert_eq!(listed(&cluster.get(node, "/versions?path=/a").await.1).len(), 3, "it came back once");
@@ -208,9 +209,9 @@ async fn a_repeat_under_the_next_leader_has_the_same_answer() {
 
 /// The leader is killed during changes. Each change is retried with its idempotency key until it gets a response.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_dies_in_between_loses_no_change_and_doubles_none() {
+async fn leader_failure_neither_loses_nor_duplicates_changes() {
     const ROUNDS: u64 = 30;
-    let mut cluster = Cluster::set_up(quick(3, 2)).await;
+    let mut cluster = Cluster::set_up(fast_setup(3, 2)).await;
     let admin = cluster.admin.clone();
     let policy = json!({"garbage_linger_ms": 0, "versions_keep": 2});
     assert_eq!(cluster.post(&admin, 0, "/admin/policy", &policy).await.0, 200);
@@ -229,13 +230,13 @@ async fn a_leader_that_dies_in_between_loses_no_change_and_doubles_none() {
         };
         // Restores the older version, so that the two contents alternate.
         let body = json!({"path": "/a", "version": round + 1});
-        let (status, stat) = cluster.insist(&admin, node, "/versions/restore", &body).await;
+        let (status, stat) = cluster.post_with_retry(&admin, node, "/versions/restore", &body).await;
         assert_eq!((status, &stat["version"]), (200, &json!(round + 3)), "{stat}");
         let body = json!({"path": "/a", "to": format!("/copies/{round}")});
-        let (status, stat) = cluster.insist(&admin, node, "/copy", &body).await;
+        let (status, stat) = cluster.post_with_retry(&admin, node, "/copy", &body).await;
         assert_eq!(status, 201, "{stat}");
-        assert_eq!(cluster.insist(&admin, node, "/delete", &json!({"path": "/t"})).await.0, 204);
-        let (status, stat) = cluster.insist(&admin, node, "/trash/restore", &json!({"file_id": id})).await;
+        assert_eq!(cluster.post_with_retry(&admin, node, "/delete", &json!({"path": "/t"})).await.0, 204);
+        let (status, stat) = cluster.post_with_retry(&admin, node, "/trash/restore", &json!({"file_id": id})).await;
         assert_eq!((status, &stat["path"]), (200, &json!("/t")), "{stat}");
         id = stat["file_id"].clone();
         if let Some(killed) = killed {
@@ -256,9 +257,9 @@ async fn a_leader_that_dies_in_between_loses_no_change_and_doubles_none() {
     // Deleting everything erases all blobs.
     for path in ["/a", "/t", "/copies"] {
         let body = json!({"path": path, "recursive": true});
-        assert_eq!(cluster.insist(&admin, 0, "/delete", &body).await.0, 204);
+        assert_eq!(cluster.post_with_retry(&admin, 0, "/delete", &body).await.0, 204);
     }
-    let (status, emptied) = cluster.insist(&admin, 1, "/trash/empty", &json!({})).await;
+    let (status, emptied) = cluster.post_with_retry(&admin, 1, "/trash/empty", &json!({})).await;
     assert_eq!((status, emptied), (200, json!({"removed": 3, "more": false})));
     until("no byte is left on any disk", async || cluster.blobs_on_disks().is_empty()).await;
     assert_eq!(cluster.get(2, "/usage").await.1["bytes"], 0);

@@ -11,7 +11,7 @@ use axum::{Json, Router, routing};
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 use serde_json::{Value, json};
 
-use crate::s3::must;
+use crate::s3::run_ok;
 use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, ServeProcess, Setup, until};
 
 const WEBHOOKS: &str = "RINGMASTER__S3__WEBHOOKS";
@@ -25,7 +25,7 @@ enum Behaviour {
 }
 
 #[derive(Default)]
-struct Hook {
+struct WebhookState {
     behaviour: Behaviour,
     requests: usize,
     /// The accepted records, each with the fields `authorization` and `envelope` (the rest of the body) added.
@@ -34,12 +34,12 @@ struct Hook {
 
 /// `POST /NAME` is a webhook, and `GET /NAME` lists its records.
 #[derive(Clone)]
-struct Mock {
+struct WebhookServer {
     url: String,
-    hooks: Arc<Mutex<BTreeMap<String, Hook>>>,
+    hooks: Arc<Mutex<BTreeMap<String, WebhookState>>>,
 }
 
-impl Mock {
+impl WebhookServer {
     async fn start() -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let mock =
@@ -52,7 +52,7 @@ impl Mock {
         mock
     }
 
-    fn with<T>(&self, name: &str, visit: impl FnOnce(&mut Hook) -> T) -> T {
+    fn with<T>(&self, name: &str, visit: impl FnOnce(&mut WebhookState) -> T) -> T {
         visit(self.hooks.lock().expect("no panic").entry(name.to_owned()).or_default())
     }
 
@@ -71,17 +71,17 @@ impl Mock {
             names.iter().map(|name| format!(r#"{{name="{name}",url="{}/{name}"}}"#, self.url)).collect();
         cluster.nodes.iter_mut().for_each(|node| node.set_environment(WEBHOOKS, format!("[{}]", hooks.join(","))));
         cluster.open().await;
-        assert_eq!(cluster.insist(&cluster.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
+        assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
         let key = json!({"name": "test", "permission": "write", "manage": true});
-        let key = cluster.insist(&cluster.admin, 0, "/keys", &key).await.1;
-        let [access, secret] = ["access_key", "secret_key"].map(|half| key[half].as_str().expect("a key"));
+        let key = cluster.post_with_retry(&cluster.admin, 0, "/keys", &key).await.1;
+        let [access, secret] = ["access_key", "secret_key"].map(|field| key[field].as_str().expect("a key"));
         put_rules(&cluster.s3_url(0), &Credentials::new(access, secret), names).await;
         cluster
     }
 }
 
 async fn receive(
-    State(mock): State<Mock>,
+    State(mock): State<WebhookServer>,
     Path(name): Path<String>,
     headers: HeaderMap,
     Json(mut message): Json<Value>,
@@ -127,12 +127,12 @@ async fn put_rules(endpoint: &str, credentials: &Credentials, names: &[&str]) {
 }
 
 async fn write(cluster: &Cluster, key: &str) {
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, &format!("/write?path=/bucket/{key}"), b"x").await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path=/bucket/{key}"), b"x").await.0, 201);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rules_and_events_through_boto3() {
-    let mock = Mock::start().await;
+    let mock = WebhookServer::start().await;
     let mut cluster = Cluster::prepare(&Setup::new(1, 2).with("RINGMASTER__TEST__LIFECYCLE_DAY", "1s"));
     let config = &cluster.nodes[0].config;
     std::fs::write(config.with_file_name("hook.token"), "sesame\n").expect("written");
@@ -146,12 +146,12 @@ async fn rules_and_events_through_boto3() {
     command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients/s3_features/notifications.py"));
     command.env("HOME", cluster.dir.path()).env("PYTHONDONTWRITEBYTECODE", "1").env("WEBHOOK_URL", &mock.url);
     command.env("ENDPOINT", cluster.s3_url(0)).env("API_URL", cluster.url(0)).env("ADMIN_TOKEN", &cluster.admin.token);
-    must(command).await;
+    run_ok(command).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_arrive_in_order_despite_failing_targets_and_a_leader_kill() {
-    let mock = Mock::start().await;
+    let mock = WebhookServer::start().await;
     mock.with("hangs", |hook| hook.behaviour = Behaviour::Hang);
     mock.with("redirects", |hook| hook.behaviour = Behaviour::Redirect);
     let mut cluster = mock.cluster(3, &["hangs", "redirects", "works"]).await;
@@ -182,7 +182,7 @@ async fn events_arrive_in_order_despite_failing_targets_and_a_leader_kill() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_feed_overtakes_a_dead_target_and_an_old_cursor() {
-    let mock = Mock::start().await;
+    let mock = WebhookServer::start().await;
     mock.with("dead", |hook| hook.behaviour = Behaviour::Hang);
     let cluster = mock.cluster(1, &["dead"]).await;
     let cursor = cluster.get(0, "/changes?path=/").await.1["cursor"].take();
@@ -193,7 +193,7 @@ async fn the_feed_overtakes_a_dead_target_and_an_old_cursor() {
     let mut numbers = 0..1000;
     while cluster.get(0, &old).await.0 != 410 {
         let path = format!("{top}/{}{below}", numbers.next().expect("the feed is bounded"));
-        assert_eq!(cluster.insist_put(&cluster.admin, 0, &format!("/write?path={path}"), b"").await.0, 201);
+        assert_eq!(cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path={path}"), b"").await.0, 201);
     }
     let lost = r#"ringmaster_notifications_total{webhook="dead",result="lost"}"#;
     mock.with("dead", |hook| hook.behaviour = Behaviour::Accept);
@@ -205,7 +205,7 @@ async fn the_feed_overtakes_a_dead_target_and_an_old_cursor() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn serve_checks_its_webhooks_and_delivers() {
-    let (mock, ports) = (Mock::start().await, ServeProcess::ports());
+    let (mock, ports) = (WebhookServer::start().await, ServeProcess::ports());
     let home = tempfile::tempdir().expect("a directory");
     let serve = |fields: &str| {
         let mut command = ServeProcess::command(home.path().join("drive"));

@@ -152,8 +152,8 @@ async fn restart_with_election_timeout(cluster: &mut Cluster, index: usize, [min
     cluster.wait_ready_after("a change of its election timeout").await;
 }
 
-/// Asserts that a transfer alone makes `to` the direct successor of `from`: its election timeout cannot expire in this test,
-/// and no other term lies between theirs. The attempt is repeated if a busy machine causes an unrelated election.
+/// Asserts that a transfer alone makes `to` the direct successor of `from`: its election timeout cannot expire in this
+/// test, and no other term lies between theirs. The attempt is repeated if a busy machine causes an unrelated election.
 async fn assert_planned_change(cluster: &mut Cluster, load: &Load, from: usize, to: usize) {
     transfer_leadership(cluster, from).await;
     restart_with_election_timeout(cluster, to, ENDLESS_ELECTION_TIMEOUT).await;
@@ -168,8 +168,8 @@ async fn assert_planned_change(cluster: &mut Cluster, load: &Load, from: usize, 
     restart_with_election_timeout(cluster, to, DEFAULT_ELECTION_TIMEOUT).await;
 }
 
-/// Makes the node at `index` the leader and kills it with SIGKILL. Restarts it once the clients have made progress without it,
-/// and returns its successor.
+/// Makes the node at `index` the leader and kills it with SIGKILL. Restarts it once the clients have made progress
+/// without it, and returns its successor.
 async fn fail_over(cluster: &mut Cluster, load: &Load, index: usize) -> usize {
     let (mut term, mut successor) = (None, index);
     until(&format!("node {} leads before it is killed", index + 1), async || {
@@ -190,7 +190,8 @@ async fn fail_over(cluster: &mut Cluster, load: &Load, index: usize) -> usize {
     successor
 }
 
-/// Moves the leadership between releases. `minority` is the only node of its release, and `other` is one of the other two.
+/// Moves the leadership between releases. `minority` is the only node of its release, and `other` is one of the other
+/// two.
 async fn change_leaders_between_releases(cluster: &mut Cluster, load: &Load, minority: usize, other: usize) {
     assert_ne!(cluster.nodes[minority].binary, cluster.nodes[other].binary);
     assert_planned_change(cluster, load, other, minority).await;
@@ -205,8 +206,8 @@ async fn mount_calls(cluster: &Cluster) -> [(u16, Value); 4] {
     [
         cluster.get(0, "/fs/inode?path=/").await,
         cluster.get(0, "/changes?path=/").await,
-        cluster.insist(&cluster.admin, 0, "/fs/lease", &json!({})).await,
-        cluster.insist(&cluster.admin, 0, "/patch?path=/patched&append=true", &json!("x")).await,
+        cluster.post_with_retry(&cluster.admin, 0, "/fs/lease", &json!({})).await,
+        cluster.post_with_retry(&cluster.admin, 0, "/patch?path=/patched&append=true", &json!("x")).await,
     ]
 }
 
@@ -226,7 +227,7 @@ async fn an_old_release_refuses_a_backup_of_a_newer_schema_and_restores_nothing(
     let current = Cluster::start(1, 2).await;
     let newest = ringmaster::domain::Schema::NEWEST.0;
     until("the schema has risen", async || current.get(0, "/cluster").await.1["schema"] == newest).await;
-    assert_eq!(current.insist_put(&current.admin, 0, "/write?path=/file", b"content").await.0, 201);
+    assert_eq!(current.put_with_retry(&current.admin, 0, "/write?path=/file", b"content").await.0, 201);
     let home = TempDir::new().expect("a temporary folder");
     let mut back_up = ringmaster(home.path());
     output(back_up.args(["--url", current.url(0), "backup", "backup"]).env("RINGMASTER_TOKEN", &current.admin.token));
@@ -257,8 +258,8 @@ async fn rolling_upgrade_loses_no_write_and_fails_no_request() {
         let (mut cluster, old_binary) = prepare(&release, &Setup::new(3, 3).on_one_machine());
         cluster.open().await;
         let policy = json!({"extent_bytes": EXTENT_BYTES});
-        assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
-        assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/patched", b"old ").await.0, 201);
+        assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
+        assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/patched", b"old ").await.0, 201);
         let old_schema = cluster.get(0, "/cluster").await.1["schema"].as_u64().expect("a schema");
         let mut patched = b"old ".to_vec();
         let load = Load::start(&cluster);

@@ -68,9 +68,9 @@ pub(crate) fn ringmaster(home: &Path) -> Command {
 
 /// Runs a command that must succeed and returns its standard output.
 pub(crate) fn output(command: &mut Command) -> String {
-    let ended = command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
-    let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
-    assert!(ended.status.success(), "{command:?} failed:\n{stdout}{}", String::from_utf8_lossy(&ended.stderr));
+    let result = command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
+    let stdout = String::from_utf8_lossy(&result.stdout).into_owned();
+    assert!(result.status.success(), "{command:?} failed:\n{stdout}{}", String::from_utf8_lossy(&result.stderr));
     stdout
 }
 

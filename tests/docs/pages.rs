@@ -34,7 +34,7 @@ pub(crate) fn pages() -> Vec<String> {
 }
 
 #[test]
-fn the_reference_lists_exactly_the_keys_that_are_known() {
+fn reference_lists_exactly_the_configuration_keys() {
     let page = page("docs/operate/configuration.md");
     let (_, rest) = page.split_once("<!-- configuration: begin -->\n").expect("the page has the reference's beginning");
     let (listed, _) = rest.split_once("<!-- configuration: end -->").expect("the page has the reference's end");
@@ -48,7 +48,7 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn no_link_leads_nowhere() {
+fn all_links_resolve() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut wrong = Vec::new();
     for name in pages() {
@@ -75,7 +75,7 @@ fn no_link_leads_nowhere() {
 }
 
 #[test]
-fn the_files_of_the_local_cluster_load() {
+fn local_cluster_configurations_load() {
     let local = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/local");
     let mut members = None;
     for id in 1..=3 {
@@ -103,11 +103,11 @@ fn the_examples_for_systemd_load() {
 }
 
 #[test]
-fn every_dependency_says_why_it_is_there() {
+fn every_dependency_is_justified() {
     let manifest = page("Cargo.toml");
     let reasons = page("docs/develop/dependencies.md");
     let mut in_dependencies = false;
-    let mut silent = Vec::new();
+    let mut undocumented = Vec::new();
     for line in manifest.lines() {
         if line.starts_with('[') {
             in_dependencies = line == "[workspace.dependencies]";
@@ -117,11 +117,15 @@ fn every_dependency_says_why_it_is_there() {
                 first.split([',', ' ']).any(|word| word == name)
             });
             if !named {
-                silent.push(name);
+                undocumented.push(name);
             }
         }
     }
-    assert!(silent.is_empty(), "docs/develop/dependencies.md does not say why these are there: {}", silent.join(", "));
+    assert!(
+        undocumented.is_empty(),
+        "docs/develop/dependencies.md does not say why these are there: {}",
+        undocumented.join(", ")
+    );
 }
 
 #[test]
@@ -145,7 +149,7 @@ fn every_injected_bug_is_injected_and_names_its_test() {
 }
 
 #[test]
-fn what_the_pages_name_is_there() {
+fn documented_paths_and_functions_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut wrong = Vec::new();
     for name in pages() {

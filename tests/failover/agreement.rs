@@ -52,13 +52,13 @@ pub(crate) async fn expect_same_state(cluster: &mut Cluster) {
 fn verify(data: &Path) -> Value {
     let output = Command::new(env!("CARGO_BIN_EXE_ringmaster")).args(["--json", "verify"]).arg(data).output();
     let output = output.expect("the binary runs");
-    let (said, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    serde_json::from_str(&said).unwrap_or_else(|_| panic!("{}: {said}{error}", data.display()))
+    let (stdout, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{}: {stdout}{error}", data.display()))
 }
 
 /// Asserts that a stopped node's state satisfies every invariant.
 #[track_caller]
-pub(crate) fn expect_sound(data: &Path) {
+pub(crate) fn expect_consistent(data: &Path) {
     let report = verify(data);
     assert_eq!(report["violations"], json!([]), "{}: {report}", data.display());
 }
@@ -91,7 +91,7 @@ async fn equal_logs_leave_equal_bytes_on_every_node() {
 }
 
 /// Far more changes than the log retains.
-const MISSED: usize = 960;
+const MISSED_CHANGES: usize = 960;
 const WRITERS: usize = 32;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,10 +107,10 @@ async fn a_node_that_comes_back_by_snapshot_has_the_same_bytes() {
         .map(|writer| {
             let cluster = Arc::clone(&cluster);
             tokio::spawn(async move {
-                for at in 0..MISSED / WRITERS {
+                for at in 0..MISSED_CHANGES / WRITERS {
                     let made = json!({"path": format!("/{writer}/{at}")});
-                    let (status, answer) = cluster.post(&cluster.admin, leader, "/mkdir", &made).await;
-                    assert_eq!(status, 201, "{answer}");
+                    let (status, response) = cluster.post(&cluster.admin, leader, "/mkdir", &made).await;
+                    assert_eq!(status, 201, "{response}");
                 }
             })
         })
@@ -126,6 +126,6 @@ async fn a_node_that_comes_back_by_snapshot_has_the_same_bytes() {
     cluster.nodes[away].start();
     cluster.wait_ready().await;
     let one_by_one = cluster.metric(away, "ringmaster_raft_commits_total").await;
-    assert!(one_by_one < MISSED as u64, "{one_by_one} changes were applied one by one");
+    assert!(one_by_one < MISSED_CHANGES as u64, "{one_by_one} changes were applied one by one");
     expect_same_state(&mut cluster).await;
 }

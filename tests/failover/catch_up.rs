@@ -12,22 +12,22 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use crate::agreement::{expect_same_state, expect_sound};
-use crate::work::{Work, from_environment};
-use ringmaster_harness::dice::Dice;
+use crate::agreement::{expect_consistent, expect_same_state};
+use crate::work::{Workload, from_environment};
+use ringmaster_harness::rng::TestRng;
 use ringmaster_harness::{Cluster, DEADLINE, Setup, files_below, until};
 
 const CLIENTS: usize = 4;
 
 /// `RINGMASTER_TEST_ENTRIES=300000 RINGMASTER_TEST_TRANSFER_KILLS=20` is the full size.
-struct Size {
+struct TestSize {
     entries: u64,
     kills: u64,
     snapshot_after: u64,
 }
 
-impl Size {
-    fn of_this_run() -> Self {
+impl TestSize {
+    fn from_env() -> Self {
         let entries = from_environment("RINGMASTER_TEST_ENTRIES").unwrap_or(3_000);
         let kills = from_environment("RINGMASTER_TEST_TRANSFER_KILLS").unwrap_or(4);
         // Several snapshots are taken while the node is down, and the log retains little of that period.
@@ -36,19 +36,19 @@ impl Size {
 }
 
 /// Panics if a counter stops changing for a long time. Unlike a total deadline, this tolerates slow machines.
-struct Movement {
+struct StallDetector {
     what: &'static str,
     last: Option<u64>,
     since: Instant,
 }
 
-impl Movement {
-    fn of(what: &'static str) -> Self {
+impl StallDetector {
+    fn new(what: &'static str) -> Self {
         Self { what, last: None, since: Instant::now() }
     }
 
     #[track_caller]
-    fn is_at(&mut self, now: u64) {
+    fn observe(&mut self, now: u64) {
         if self.last != Some(now) {
             (self.last, self.since) = (Some(now), Instant::now());
         }
@@ -79,15 +79,15 @@ async fn make_entries(cluster: &Cluster, count: u64) {
         .collect();
     let applied = async || cluster.metric(leader, "ringmaster_raft_commits_total").await;
     let (from, start) = (applied().await, Instant::now());
-    let mut movement = Movement::of("changes that are made");
+    let mut stall = StallDetector::new("changes that are made");
     loop {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        let made = applied().await - from;
-        if made >= count {
-            println!("{made} changes in {:?}", start.elapsed());
+        let committed = applied().await - from;
+        if committed >= count {
+            println!("{committed} changes in {:?}", start.elapsed());
             break;
         }
-        movement.is_at(made);
+        stall.observe(committed);
     }
     stop.store(true, Ordering::Relaxed);
     for writer in writers {
@@ -110,16 +110,16 @@ fn names(dir: &Path) -> Vec<String> {
 
 /// The size of a node's newest snapshot.
 fn snapshot_bytes(data: &Path) -> u64 {
-    let whole = |name: &String| name.starts_with(|first: char| first.is_ascii_digit());
-    let newest = names(&data.join("snapshots")).into_iter().filter(whole).max();
+    let is_complete = |name: &String| name.starts_with(|first: char| first.is_ascii_digit());
+    let newest = names(&data.join("snapshots")).into_iter().filter(is_complete).max();
     newest.map_or(0, |name| bytes_below(&data.join("snapshots").join(name).join("db")))
 }
 
 /// Polls every millisecond, so that short phases of a transfer are not missed. Returns `false` on timeout.
-async fn moment(patience: Duration, mut holds: impl AsyncFnMut() -> bool) -> bool {
+async fn poll_until(timeout: Duration, mut condition: impl AsyncFnMut() -> bool) -> bool {
     let start = Instant::now();
-    while !holds().await {
-        if start.elapsed() > patience {
+    while !condition().await {
+        if start.elapsed() > timeout {
             return false;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -127,13 +127,13 @@ async fn moment(patience: Duration, mut holds: impl AsyncFnMut() -> bool) -> boo
     true
 }
 
-struct Trial {
+struct CatchUpTest {
     cluster: Cluster,
-    size: Size,
-    away: usize,
+    size: TestSize,
+    lagging: usize,
 }
 
-impl Trial {
+impl CatchUpTest {
     async fn leader(&self) -> usize {
         self.cluster.leader().await
     }
@@ -143,11 +143,11 @@ impl Trial {
     }
 
     /// Kills the lagging node, and writes until both others have purged the entries that it lacks.
-    async fn send_away(&mut self, entries: u64) {
-        let had = self.applied(self.away).await;
-        self.cluster.nodes[self.away].kill();
+    async fn make_lag(&mut self, entries: u64) {
+        let had = self.applied(self.lagging).await;
+        self.cluster.nodes[self.lagging].kill();
         make_entries(&self.cluster, entries).await;
-        let others: Vec<usize> = (0..3).filter(|node| *node != self.away).collect();
+        let others: Vec<usize> = (0..3).filter(|node| *node != self.lagging).collect();
         // The leader takes no snapshot while the previous one is in use.
         let start = Instant::now();
         while start.elapsed() < DEADLINE {
@@ -166,24 +166,24 @@ impl Trial {
     /// Waits until `share` percent of a snapshot has arrived, or for its installation if `share` exceeds 100. Returns
     /// `false` if that moment was missed.
     async fn wait_for(&self, share: u64, leader: usize) -> bool {
-        let (from, to) = (self.cluster.nodes[leader].data.clone(), self.cluster.nodes[self.away].data.clone());
+        let (from, to) = (self.cluster.nodes[leader].data.clone(), self.cluster.nodes[self.lagging].data.clone());
         let before = names(&to.join("state"));
         let installs = || {
             !incoming(&to).exists() && names(&to.join("snapshots")).iter().any(|name| name.starts_with("new-"))
                 || names(&to.join("state")).iter().any(|name| !before.contains(name) && name != "current.new")
         };
         let target = self.applied(leader).await;
-        let mut movement = Movement::of("a snapshot on its way");
+        let mut stall = StallDetector::new("a snapshot on its way");
         for poll in 1_u64.. {
             let (arrived, installing) = (bytes_below(&incoming(&to)), installs());
             if installing || share <= 100 && arrived > 0 && arrived * 100 >= snapshot_bytes(&from).max(1) * share {
                 return share > 100 || !installing;
             }
             if poll.is_multiple_of(200) {
-                if !self.behind(target).await {
+                if !self.is_behind(target).await {
                     return false;
                 }
-                movement.is_at(bytes_below(&to));
+                stall.observe(bytes_below(&to));
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
@@ -191,31 +191,31 @@ impl Trial {
     }
 
     /// The received and total bytes of an interrupted transfer, or `None` if there is none.
-    fn broken_off(&self, leader: usize) -> Option<(u64, u64)> {
-        let (from, to) = (&self.cluster.nodes[leader].data, &self.cluster.nodes[self.away].data);
-        let (there, all) = (bytes_below(&incoming(to)), snapshot_bytes(from));
-        (0 < there && there < all).then_some((there, all))
+    fn partial_transfer(&self, leader: usize) -> Option<(u64, u64)> {
+        let (from, to) = (&self.cluster.nodes[leader].data, &self.cluster.nodes[self.lagging].data);
+        let (received, all) = (bytes_below(&incoming(to)), snapshot_bytes(from));
+        (0 < received && received < all).then_some((received, all))
     }
 
-    async fn caught_up(&self) {
+    async fn wait_caught_up(&self) {
         let target = self.applied(self.leader().await).await;
-        let data = &self.cluster.nodes[self.away].data;
-        let mut movement = Movement::of("a node that catches up");
-        while self.behind(target).await {
-            let log = self.cluster.nodes[self.away].log_text().len() as u64;
-            movement.is_at(bytes_below(data).wrapping_add(log));
+        let data = &self.cluster.nodes[self.lagging].data;
+        let mut stall = StallDetector::new("a node that catches up");
+        while self.is_behind(target).await {
+            let log = self.cluster.nodes[self.lagging].log_text().len() as u64;
+            stall.observe(bytes_below(data).wrapping_add(log));
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
-    async fn behind(&self, target: u64) -> bool {
-        let url = format!("{}/readyz", self.cluster.url(self.away));
-        let ready = self.cluster.http.get(url).send().await.is_ok_and(|answer| answer.status().is_success());
-        !ready || self.applied(self.away).await < target
+    async fn is_behind(&self, target: u64) -> bool {
+        let url = format!("{}/readyz", self.cluster.url(self.lagging));
+        let ready = self.cluster.http.get(url).send().await.is_ok_and(|response| response.status().is_success());
+        !ready || self.applied(self.lagging).await < target
     }
 
     /// Asserts that obsolete snapshots, states and log entries are deleted.
-    async fn expect_no_rest(&self) {
+    async fn expect_no_leftovers(&self) {
         let nodes = &self.cluster.nodes;
         until("old snapshots are gone", async || {
             let (snapshots, state) = ("snapshots", "state");
@@ -229,47 +229,47 @@ impl Trial {
             let snapshots = bytes_below(&node.data.join("snapshots"));
             println!("{}: log {log} bytes, state {state}, snapshot {snapshots}", node.name);
             // Closed write-ahead logs of twice the memtable size, plus the entries since the last snapshot.
-            let most = (96 << 20) + self.size.snapshot_after * 1_000;
-            assert!(log < most, "{} keeps {log} bytes", node.name);
+            let max_bytes = (96 << 20) + self.size.snapshot_after * 1_000;
+            assert!(log < max_bytes, "{} keeps {log} bytes", node.name);
         }
     }
 
     /// Verifies the stopped receiver's state and restarts it. Returns the snapshot bytes received since then, and those
     /// saved by resuming.
-    async fn receive_again(&mut self) -> (u64, u64) {
-        let away = self.away;
-        expect_sound(&self.cluster.nodes[away].data);
-        self.cluster.nodes[away].start();
+    async fn restart_receiver(&mut self) -> (u64, u64) {
+        let lagging = self.lagging;
+        expect_consistent(&self.cluster.nodes[lagging].data);
+        self.cluster.nodes[lagging].start();
         // The restart resets the counters.
-        let metric = async |name: &str| self.cluster.metric(away, name).await;
+        let metric = async |name: &str| self.cluster.metric(lagging, name).await;
         until("it answers", async || {
-            let url = format!("{}/healthz", self.cluster.url(away));
+            let url = format!("{}/healthz", self.cluster.url(lagging));
             self.cluster.http.get(url).send().await.is_ok()
         })
         .await;
-        moment(Duration::from_secs(5), async || metric("ringmaster_raft_snapshot_received_bytes_total").await > 0)
+        poll_until(Duration::from_secs(5), async || metric("ringmaster_raft_snapshot_received_bytes_total").await > 0)
             .await;
-        let again = metric("ringmaster_raft_snapshot_resumed_bytes_total").await;
-        (metric("ringmaster_raft_snapshot_received_bytes_total").await, again)
+        let resumed_bytes = metric("ringmaster_raft_snapshot_resumed_bytes_total").await;
+        (metric("ringmaster_raft_snapshot_received_bytes_total").await, resumed_bytes)
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_for_long_catches_up_by_snapshot_whatever_is_killed() {
-    let (size, mut dice) = (Size::of_this_run(), Dice::of_this_run("the moments of the kills"));
+async fn lagging_node_catches_up_by_snapshot_despite_kills() {
+    let (size, mut dice) = (TestSize::from_env(), TestRng::for_this_run("the moments of the kills"));
     let setup = Setup::new(3, 2)
         .with("RINGMASTER__RAFT__SNAPSHOT_AFTER", size.snapshot_after)
         .with("RINGMASTER__RAFT__KEEP_LOG", 0)
         // Small pieces give many chances to interrupt a transfer.
         .with("RINGMASTER__RAFT__SNAPSHOT_PIECE", 4096.max(size.entries / 10));
     let cluster = Cluster::set_up(setup).await;
-    let away = cluster.follower().await;
-    let mut trial = Trial { cluster, size, away };
-    let work = Work::begin(&trial.cluster, CLIENTS).await;
-    work.goes_on().await;
+    let lagging = cluster.follower().await;
+    let mut trial = CatchUpTest { cluster, size, lagging };
+    let work = Workload::start(&trial.cluster, CLIENTS).await;
+    work.wait_for_progress().await;
     let entries = trial.size.entries;
-    trial.send_away(entries).await;
-    trial.cluster.nodes[away].start();
+    trial.make_lag(entries).await;
+    trial.cluster.nodes[lagging].start();
     let (mut kills, mut late, mut resumed, mut received) = (0, 0, 0, 0);
     while kills < trial.size.kills {
         assert!(late <= 10 + 2 * trial.size.kills, "{late} times it was too late for a kill, and {kills} were in time");
@@ -279,27 +279,27 @@ async fn a_node_that_was_away_for_long_catches_up_by_snapshot_whatever_is_killed
             // The node has caught up, so make it lag again.
             println!("it came through");
             late += 1;
-            trial.caught_up().await;
+            trial.wait_caught_up().await;
             let entries = trial.size.snapshot_after * 2;
-            trial.send_away(entries).await;
-            trial.cluster.nodes[away].start();
+            trial.make_lag(entries).await;
+            trial.cluster.nodes[lagging].start();
             continue;
         }
         let receiver = kills % 2 == 0;
         work.mark();
-        trial.cluster.nodes[if receiver { away } else { leader }].kill();
-        let broken_off = trial.broken_off(leader);
+        trial.cluster.nodes[if receiver { lagging } else { leader }].kill();
+        let partial_transfer = trial.partial_transfer(leader);
         // A kill that was meant for the transfer but came too late does not count.
-        let counts = share > 100 || broken_off.is_some();
+        let counts = share > 100 || partial_transfer.is_some();
         if counts {
             kills += 1
         } else {
             late += 1
         }
         let (who, number) = (if receiver { "receiver" } else { "sender" }, if counts { kills } else { 0 });
-        println!("kill {number}: the {who}, {share} % wanted; there, of all: {broken_off:?}");
+        println!("kill {number}: the {who}, {share} % wanted; there, of all: {partial_transfer:?}");
         if receiver {
-            let (came, again) = trial.receive_again().await;
+            let (came, again) = trial.restart_receiver().await;
             println!("  {again} bytes did not come again");
             (received, resumed) = (received + came, resumed + again);
         } else {
@@ -307,16 +307,16 @@ async fn a_node_that_was_away_for_long_catches_up_by_snapshot_whatever_is_killed
             assert_ne!(next, leader);
             trial.cluster.nodes[leader].start();
         }
-        work.goes_on().await;
+        work.wait_for_progress().await;
     }
-    trial.caught_up().await;
+    trial.wait_caught_up().await;
     trial.cluster.wait_ready().await;
-    work.goes_on().await;
+    work.wait_for_progress().await;
     println!("{kills} kills; {resumed} bytes did not come twice; {received} had come at once after a restart");
-    let report = work.end(&trial.cluster).await;
+    let report = work.finish(&trial.cluster).await;
     report.print("killed senders and receivers of snapshots");
     report.expect_clean();
     report.expect_no_failed_request();
-    trial.expect_no_rest().await;
+    trial.expect_no_leftovers().await;
     expect_same_state(&mut trial.cluster).await;
 }

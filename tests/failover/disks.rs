@@ -15,7 +15,7 @@ use ringmaster_harness::Process;
 use ringmaster_testkit::skip::skip;
 
 /// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`, on all disks named, one right after the other.
-const CUT: &str = "
+const POWER_CUT_SCRIPT: &str = "
 import fcntl, os, struct, sys
 disks = [os.open(path, os.O_RDONLY) for path in sys.argv[1:]]
 for disk in disks:
@@ -23,25 +23,25 @@ for disk in disks:
 ";
 
 /// A long commit interval keeps periodic journal commits from persisting unsynced data during a test.
-const OPTIONS: &str = "loop,commit=300";
+const MOUNT_OPTIONS: &str = "loop,commit=300";
 
-pub(crate) struct Disks {
-    disks: Vec<Disk>,
+pub(crate) struct LoopDisks {
+    disks: Vec<LoopDisk>,
     dir: PathBuf,
     /// Reserves `dir` for this test. The lock is released however the process ends.
     _lock: File,
 }
 
-struct Disk {
+struct LoopDisk {
     image: PathBuf,
-    lives: u32,
+    remounts: u32,
     mount: PathBuf,
 }
 
 /// Blocks all writes to a disk until dropped. A blocked process cannot be killed until then.
-pub(crate) struct Frozen<'a>(&'a Path);
+pub(crate) struct FreezeGuard<'a>(&'a Path);
 
-impl Drop for Frozen<'_> {
+impl Drop for FreezeGuard<'_> {
     fn drop(&mut self) {
         drop(run("fsfreeze", &["--unfreeze", text(self.0)]));
     }
@@ -58,10 +58,10 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("a path of ours")
 }
 
-impl Disks {
+impl LoopDisks {
     /// Creates `count` disks of `mebibytes` each. Skips the test and returns `None` if that fails.
-    pub(crate) fn make(count: usize, mebibytes: u64) -> Option<Self> {
-        let mut this = Self::none();
+    pub(crate) fn create(count: usize, mebibytes: u64) -> Option<Self> {
+        let mut this = Self::claim_directory();
         for number in 1..=count {
             if let Err(why) = this.add(number, mebibytes) {
                 skip("disks of its own (root, mkfs.ext4, loop devices, python3)", &why);
@@ -72,14 +72,14 @@ impl Disks {
     }
 
     /// Reserves an unused directory, without disks yet.
-    fn none() -> Self {
+    fn claim_directory() -> Self {
         let locks = std::env::temp_dir().join("ringmaster-test-disks");
         fs::create_dir_all(&locks).expect("a directory for the locks of disks");
         for number in 1..1_000 {
             let lock = File::create(locks.join(number.to_string())).expect("a lock file");
             if lock.try_lock().is_ok() {
                 let this = Self { disks: Vec::new(), dir: locks.join(format!("{number}.d")), _lock: lock };
-                this.sweep(); // What a test left that was killed.
+                this.clean_up(); // Left over from a killed test.
                 fs::create_dir(&this.dir).expect("a directory for the disks");
                 return this;
             }
@@ -88,11 +88,11 @@ impl Disks {
     }
 
     /// Unmounts all disks and removes the directory.
-    fn sweep(&self) {
+    fn clean_up(&self) {
         for mount in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
             if mount.path().is_dir() {
                 if run("mountpoint", &[text(&mount.path())]).is_ok() {
-                    drop(Frozen(&mount.path()));
+                    drop(FreezeGuard(&mount.path()));
                 }
                 // A lazy unmount succeeds despite open files. The loop device is released with the last of them.
                 drop(run("umount", &["-l", text(&mount.path())]));
@@ -103,20 +103,20 @@ impl Disks {
 
     fn add(&mut self, number: usize, mebibytes: u64) -> Result<(), String> {
         let at = |name: &str| self.dir.join(format!("{name}-{number}"));
-        let disk = Disk { image: at("image"), lives: 0, mount: at("mount") };
-        let made = File::create(&disk.image).and_then(|file| file.set_len(mebibytes << 20));
-        made.and_then(|()| fs::create_dir(&disk.mount)).map_err(|error| error.to_string())?;
+        let disk = LoopDisk { image: at("image"), remounts: 0, mount: at("mount") };
+        let created = File::create(&disk.image).and_then(|file| file.set_len(mebibytes << 20));
+        created.and_then(|()| fs::create_dir(&disk.mount)).map_err(|error| error.to_string())?;
         run("mkfs.ext4", &["-q", "-b", "4096", "-m", "0", "-J", "size=4", text(&disk.image)])?;
         disk.mount()?;
         let data = disk.data();
         self.disks.push(disk);
         fs::create_dir(&data).map_err(|error| error.to_string())?;
         run("sync", &["-f", text(&data)])?;
-        run("python3", &["-c", CUT])
+        run("python3", &["-c", POWER_CUT_SCRIPT])
     }
 
     /// Puts a process's data directory on a disk. Call this before its first start.
-    pub(crate) fn give(&self, disk: usize, process: &Process) {
+    pub(crate) fn assign(&self, disk: usize, process: &Process) {
         symlink(self.disks[disk].data(), &process.data).expect("its data is on the disk");
     }
 
@@ -126,21 +126,21 @@ impl Disks {
     }
 
     /// Cuts the power of these disks at once.
-    pub(crate) fn cut(&self, disks: &[usize]) {
+    pub(crate) fn cut_power(&self, disks: &[usize]) {
         let mounts = disks.iter().map(|disk| text(&self.disks[*disk].mount));
-        let arguments: Vec<&str> = ["-c", CUT].into_iter().chain(mounts).collect();
+        let arguments: Vec<&str> = ["-c", POWER_CUT_SCRIPT].into_iter().chain(mounts).collect();
         run("python3", &arguments).expect("the power is cut");
     }
 
-    pub(crate) fn freeze(&self, disk: usize) -> Frozen<'_> {
+    pub(crate) fn freeze(&self, disk: usize) -> FreezeGuard<'_> {
         let mount = &self.disks[disk].mount;
         run("mountpoint", &[text(mount)]).expect("it is our disk that is frozen, and not the machine's");
         run("fsfreeze", &["--freeze", text(mount)]).expect("it is frozen");
-        Frozen(mount)
+        FreezeGuard(mount)
     }
 
     /// All later writes, even synced ones, are lost at the next remount.
-    pub(crate) fn lie_from_now(&self, disk: usize) {
+    pub(crate) fn discard_future_writes(&self, disk: usize) {
         let (_frozen, image) = (self.freeze(disk), &self.disks[disk].image);
         let copy = image.with_extension("kept");
         run("cp", &["--sparse=always", text(image), text(&copy)]).expect("the disk is copied");
@@ -161,8 +161,8 @@ impl Disks {
         let disk = &mut self.disks[disk];
         disk.unmount();
         let old = disk.image.clone();
-        disk.lives += 1;
-        disk.image.set_extension(disk.lives.to_string());
+        disk.remounts += 1;
+        disk.image.set_extension(disk.remounts.to_string());
         run("cp", &["--sparse=always", text(&old), text(&disk.image)]).expect("the disk is copied");
         fs::remove_file(old).expect("the old one goes");
         disk.mount().expect("it is mounted again");
@@ -185,16 +185,16 @@ impl Disks {
 
     /// Like [`Self::fill`], for a disk that already has ballast.
     pub(crate) fn refill(&self, disk: usize, leave: u64) {
-        self.empty(disk);
+        self.remove_ballast(disk);
         self.fill(disk, leave);
     }
 
-    pub(crate) fn empty(&self, disk: usize) {
+    pub(crate) fn remove_ballast(&self, disk: usize) {
         fs::remove_file(self.disks[disk].ballast()).expect("the ballast goes");
     }
 }
 
-impl Disk {
+impl LoopDisk {
     fn data(&self) -> PathBuf {
         self.mount.join("data")
     }
@@ -204,7 +204,7 @@ impl Disk {
     }
 
     fn mount(&self) -> Result<(), String> {
-        run("mount", &["-t", "ext4", "-o", OPTIONS, text(&self.image), text(&self.mount)])
+        run("mount", &["-t", "ext4", "-o", MOUNT_OPTIONS, text(&self.image), text(&self.mount)])
     }
 
     /// Retries, because the kernel closes a killed process's files shortly after it exits.
@@ -217,8 +217,8 @@ impl Disk {
     }
 }
 
-impl Drop for Disks {
+impl Drop for LoopDisks {
     fn drop(&mut self) {
-        self.sweep();
+        self.clean_up();
     }
 }

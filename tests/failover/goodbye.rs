@@ -11,7 +11,7 @@ use ringmaster_harness::{Cluster, files_below, noise, until};
 const PIECE: usize = 1 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_in_hand_arrives_whole_at_a_node_that_stops() {
+async fn in_flight_upload_completes_during_shutdown() {
     for leads in [true, false] {
         let mut cluster = Cluster::start(3, 3).await;
         let node = if leads { cluster.leader().await } else { cluster.follower().await };
@@ -43,29 +43,29 @@ async fn a_body_in_hand_arrives_whole_at_a_node_that_stops() {
         .await;
         until("another node leads", async || {
             let others = (0..3).filter(|other| *other != node);
-            let mut told = Vec::new();
+            let mut reported = Vec::new();
             for other in others {
                 let leader = cluster.get(other, "/cluster").await.1["leader_id"].as_u64();
-                told.push(leader.is_some_and(|leader| leader != node as u64 + 1));
+                reported.push(leader.is_some_and(|leader| leader != node as u64 + 1));
             }
-            told == [true, true]
+            reported == [true, true]
         })
         .await;
         for piece in rest {
             pieces.send(piece).await.expect("the client sends");
         }
         drop(pieces);
-        let answer = upload.await.expect("no panic").expect("an answer");
-        let status = answer.status().as_u16();
-        let stat: Value = answer.json().await.expect("JSON");
+        let response = upload.await.expect("no panic").expect("an answer");
+        let status = response.status().as_u16();
+        let stat: Value = response.json().await.expect("JSON");
         assert_eq!((status, &stat["size"]), (201, &json!(content.len())), "{stat}\n{}", cluster.nodes[node].log_tail());
 
         assert_eq!(cluster.nodes[node].wait_exit().await, Some(0), "{}", cluster.nodes[node].log_tail());
         assert!(!cluster.nodes[node].log_text().contains("this is a bug"), "{}", cluster.nodes[node].log_tail());
         for other in (0..3).filter(|other| *other != node) {
             let request = cluster.http.get(format!("{}/read?path=/in/hand", cluster.url(other)));
-            let answer = request.bearer_auth(&cluster.admin.token).send().await.expect("an answer");
-            assert!(answer.bytes().await.expect("bytes") == content, "from node {other}");
+            let response = request.bearer_auth(&cluster.admin.token).send().await.expect("an answer");
+            assert!(response.bytes().await.expect("bytes") == content, "from node {other}");
         }
     }
 }

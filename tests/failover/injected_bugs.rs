@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use ringmaster::domain::plant::Plant;
 
-use crate::disks::Disks;
+use crate::disks::LoopDisks;
 use crate::signals::{freeze, thaw};
-use crate::work::Work;
+use crate::work::Workload;
 use ringmaster_harness::{Cluster, Setup};
 use ringmaster_testkit::rerun::expect_caught;
 
 const CLIENTS: usize = 8;
-const FROZEN: Duration = Duration::from_secs(3);
+const FREEZE_DURATION: Duration = Duration::from_secs(3);
 
 #[test]
 fn wall_clock_in_apply() {
@@ -23,7 +23,7 @@ fn wall_clock_in_apply() {
 #[test]
 fn no_log_sync() {
     // Without loop disks the power test is skipped, and would pass with the bug.
-    if Disks::make(1, 64).is_some() {
+    if LoopDisks::create(1, 64).is_some() {
         let test = "power::the_power_of_all_machines_is_cut_at_once_and_nothing_acknowledged_is_lost";
         // With its log lost, a cluster may also never come back.
         expect_caught(Plant::NoLogSync, test, &["what was acknowledged is gone", "is ready after a power cut"]);
@@ -38,7 +38,7 @@ fn torn_snapshot_install() {
 
 #[test]
 fn read_without_read_index() {
-    let test = "moments::what_was_acknowledged_is_seen_at_every_node";
+    let test = "moments::acknowledged_writes_are_visible_at_every_node";
     expect_caught(Plant::ReadWithoutReadIndex, test, &["a node read an older state"]);
 }
 
@@ -51,28 +51,28 @@ async fn histories_show_reads_without_read_index() {
         let log = node.log_text();
         assert!(log.contains("has injected a bug") && log.contains("read_without_read_index"), "{log}");
     }
-    let work = Work::begin(&cluster, CLIENTS).await;
+    let work = Workload::start(&cluster, CLIENTS).await;
     for _ in 0..2 {
-        work.goes_on().await;
+        work.wait_for_progress().await;
         let leader = cluster.leader().await;
         freeze(&cluster.nodes[leader]);
         let began = Instant::now();
-        while began.elapsed() < FROZEN {
-            work.goes_on().await;
+        while began.elapsed() < FREEZE_DURATION {
+            work.wait_for_progress().await;
         }
         // These requests wait in the frozen leader's sockets, and are served from its stale state after the thaw.
-        let looks = work.look_through(&cluster, leader);
+        let reads = work.read_through(&cluster, leader);
         loop {
-            work.goes_on().await;
-            if began.elapsed() >= FROZEN + FROZEN / 2 {
+            work.wait_for_progress().await;
+            if began.elapsed() >= FREEZE_DURATION + FREEZE_DURATION / 2 {
                 break;
             }
         }
         thaw(&cluster.nodes[leader]);
-        looks.await.expect("no panic");
+        reads.await.expect("no panic");
         cluster.wait_ready().await;
     }
-    let report = work.end(&cluster).await;
+    let report = work.finish(&cluster).await;
     report.print("reads without ReadIndex");
     assert!(
         !report.violations.is_empty(),
@@ -81,11 +81,11 @@ async fn histories_show_reads_without_read_index() {
     );
     println!("{}", report.violations[0]);
     // The violation was expected, so the saved history is not needed.
-    report.kept.map(std::fs::remove_file).expect("the history is kept").expect("it can be removed");
+    report.saved_history.map(std::fs::remove_file).expect("the history is kept").expect("it can be removed");
 }
 
 #[test]
 fn query_over_two_snapshots() {
-    let test = "moments::a_listing_is_of_one_moment";
+    let test = "moments::listing_reads_one_snapshot";
     expect_caught(Plant::QueryOverTwoSnapshots, test, &["a listing is of two moments"]);
 }

@@ -4,7 +4,6 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they measured")]
 
 mod agreement;
-mod archipelago;
 mod catch_up;
 mod changes;
 mod disks;
@@ -18,6 +17,7 @@ mod members;
 mod membership;
 mod moments;
 mod moved;
+mod partitioned_cluster;
 mod partitions;
 mod planned;
 mod power;

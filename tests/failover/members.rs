@@ -60,41 +60,41 @@ fn ringmaster(cluster: &Cluster, arguments: &[&str]) -> Command {
 }
 
 /// Runs the CLI in the background. The task returns the exit code and the output.
-pub(crate) fn begun(cluster: &Cluster, arguments: &[&str]) -> JoinHandle<(i32, String)> {
+pub(crate) fn spawn_cli(cluster: &Cluster, arguments: &[&str]) -> JoinHandle<(i32, String)> {
     let mut command = ringmaster(cluster, arguments);
     tokio::task::spawn_blocking(move || {
         let output = command.stdin(Stdio::null()).output().expect("the binary runs");
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&said).into_owned())
+        let text = [output.stdout, output.stderr].concat();
+        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
     })
 }
 
-pub(crate) async fn in_background(cluster: &Cluster, arguments: &[&str]) -> (i32, String) {
-    begun(cluster, arguments).await.expect("no panic")
+pub(crate) async fn run_cli(cluster: &Cluster, arguments: &[&str]) -> (i32, String) {
+    spawn_cli(cluster, arguments).await.expect("no panic")
 }
 
 pub(crate) async fn add(cluster: &Cluster, id: usize) -> (i32, String) {
-    begin_to_add(cluster, id).await.await.expect("no panic")
+    spawn_add(cluster, id).await.await.expect("no panic")
 }
 
 /// Starts `cluster add` once the new node listens.
-pub(crate) async fn begin_to_add(cluster: &Cluster, id: usize) -> JoinHandle<(i32, String)> {
+pub(crate) async fn spawn_add(cluster: &Cluster, id: usize) -> JoinHandle<(i32, String)> {
     let node = &cluster.nodes[id - 1];
     until("the new node listens", async || {
-        let answer = cluster.http.get(format!("{}/healthz", node.url)).send().await;
-        answer.is_ok_and(|answer| answer.status().is_success())
+        let response = cluster.http.get(format!("{}/healthz", node.url)).send().await;
+        response.is_ok_and(|response| response.status().is_success())
     })
     .await;
     let (id, peer) = (id.to_string(), peer_url(node));
-    begun(cluster, &["cluster", "add", &id, "--url", &node.url, "--peer", &peer])
+    spawn_cli(cluster, &["cluster", "add", &id, "--url", &node.url, "--peer", &peer])
 }
 
 pub(crate) async fn remove(cluster: &Cluster, id: usize) -> (i32, String) {
-    in_background(cluster, &["cluster", "remove", &id.to_string()]).await
+    run_cli(cluster, &["cluster", "remove", &id.to_string()]).await
 }
 
 /// Asserts that the node exits and logs its removal, and does so again after a restart.
-pub(crate) async fn says_that_it_was_removed(cluster: &mut Cluster, id: usize) {
+pub(crate) async fn expect_removed(cluster: &mut Cluster, id: usize) {
     for _ in 0..2 {
         let node = &mut cluster.nodes[id - 1];
         let code = node.wait_exit().await;

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::members::{add, in_background, remove, says_that_it_was_removed, spare};
-use crate::work::{Work, from_environment};
+use crate::members::{add, expect_removed, remove, run_cli, spare};
+use crate::work::{Workload, from_environment};
 use ringmaster_harness::{Cluster, until};
 
 /// From this number on, the length of outages is checked too.
-const FULL: u64 = 32;
+const FULL_RUN_CLIENTS: u64 = 32;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_become_five_and_three_again_under_load() {
@@ -17,19 +17,19 @@ async fn three_nodes_become_five_and_three_again_under_load() {
     for id in [4, 5] {
         spare(&mut cluster, id);
     }
-    let work = Work::begin(&cluster, 6).await;
-    work.goes_on().await;
+    let work = Workload::start(&cluster, 6).await;
+    work.wait_for_progress().await;
     for id in [4, 5] {
         work.mark();
         cluster.nodes[id - 1].start();
-        let (code, said) = add(&cluster, id).await;
-        assert_eq!(code, 0, "{said}");
-        assert!(said.contains(&format!("node {id} has joined the cluster")), "{said}");
+        let (code, output) = add(&cluster, id).await;
+        assert_eq!(code, 0, "{output}");
+        assert!(output.contains(&format!("node {id} has joined the cluster")), "{output}");
         // Adding the node again changes nothing.
         assert_eq!(add(&cluster, id).await.0, 0);
-        work.goes_on().await;
+        work.wait_for_progress().await;
     }
-    let (_, status) = in_background(&cluster, &["cluster", "status"]).await;
+    let (_, status) = run_cli(&cluster, &["cluster", "status"]).await;
     println!("{status}");
     assert_eq!(status.lines().filter(|line| line.contains(" follower ") || line.contains(" leader ")).count(), 5);
     // Removes the leader, and then another of the original nodes.
@@ -37,16 +37,16 @@ async fn three_nodes_become_five_and_three_again_under_load() {
     let other = (1..=3).find(|id| *id != leader).expect("there are three");
     for id in [leader, other] {
         work.mark();
-        let (code, said) = remove(&cluster, id).await;
-        assert_eq!(code, 0, "{said}");
-        says_that_it_was_removed(&mut cluster, id).await;
-        work.goes_on().await;
+        let (code, output) = remove(&cluster, id).await;
+        assert_eq!(code, 0, "{output}");
+        expect_removed(&mut cluster, id).await;
+        work.wait_for_progress().await;
     }
-    let report = work.end(&cluster).await;
+    let report = work.finish(&cluster).await;
     report.print("3 to 5 to 3");
     report.expect_clean();
     report.expect_no_failed_request();
-    if from_environment("RINGMASTER_TEST_CLIENTS").is_some_and(|clients| clients >= FULL) {
+    if from_environment("RINGMASTER_TEST_CLIENTS").is_some_and(|clients| clients >= FULL_RUN_CLIENTS) {
         assert!(report.percentile(50) < Duration::from_secs(2), "median outage {:?}", report.percentile(50));
     }
     let left = (0..5).find(|at| cluster.nodes[*at].is_started()).expect("three run");
@@ -60,24 +60,24 @@ async fn three_nodes_become_five_and_three_again_under_load() {
 async fn a_dead_node_is_replaced_under_a_new_id_and_its_own_is_refused() {
     let mut cluster = Cluster::start(3, 1).await;
     spare(&mut cluster, 4);
-    let work = Work::begin(&cluster, 4).await;
-    work.goes_on().await;
+    let work = Workload::start(&cluster, 4).await;
+    work.wait_for_progress().await;
     let dead = cluster.leader().await;
     cluster.nodes[dead].kill();
     std::fs::remove_dir_all(&cluster.nodes[dead].data).expect("its disk is lost");
-    work.goes_on().await;
+    work.wait_for_progress().await;
     // The node restarts with an empty disk, and reports what to do.
     cluster.nodes[dead].start();
     assert_ne!(cluster.nodes[dead].wait_exit().await, Some(0));
-    let told = cluster.nodes[dead].log_tail();
-    assert!(told.contains("must not restart with its old id") && told.contains("cluster remove"), "{told}");
+    let reported = cluster.nodes[dead].log_tail();
+    assert!(reported.contains("must not restart with its old id") && reported.contains("cluster remove"), "{reported}");
 
-    let (code, said) = remove(&cluster, dead + 1).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, output) = remove(&cluster, dead + 1).await;
+    assert_eq!(code, 0, "{output}");
     cluster.nodes[3].start();
-    let (code, said) = add(&cluster, 4).await;
-    assert_eq!(code, 0, "{said}");
-    work.goes_on().await;
+    let (code, output) = add(&cluster, 4).await;
+    assert_eq!(code, 0, "{output}");
+    work.wait_for_progress().await;
     // Another node under the id of the dead one.
     let peer = cluster.nodes[3].ports[1].member_url();
     let at = (0..3).find(|at| *at != dead).expect("there are three");
@@ -85,16 +85,16 @@ async fn a_dead_node_is_replaced_under_a_new_id_and_its_own_is_refused() {
     let (status, problem) = cluster.post(&cluster.admin, at, "/admin/members", &used).await;
     assert_eq!(status, 400, "{problem}");
     assert!(problem["detail"].as_str().is_some_and(|text| text.contains("was used before")), "{problem}");
-    let report = work.end(&cluster).await;
+    let report = work.finish(&cluster).await;
     report.print("a node that lost its disk");
     report.expect_clean();
     report.expect_no_failed_request();
     // The new node can lead.
-    let (code, said) = in_background(&cluster, &["cluster", "transfer", "4"]).await;
-    assert_eq!((code, said.trim()), (0, "node 4 is the leader"));
+    let (code, output) = run_cli(&cluster, &["cluster", "transfer", "4"]).await;
+    assert_eq!((code, output.trim()), (0, "node 4 is the leader"));
     until("node 4 is ready", async || {
         let ready = cluster.http.get(format!("{}/readyz", cluster.url(3))).send().await;
-        ready.is_ok_and(|answer| answer.status().is_success())
+        ready.is_ok_and(|response| response.status().is_success())
     })
     .await;
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use ringmaster_harness::{Cluster, until};
 
 /// Asserts that a node sees the acknowledged `path`. Retries while the node is unavailable.
-async fn look(cluster: &Cluster, node: usize, path: &str) {
+async fn assert_visible(cluster: &Cluster, node: usize, path: &str) {
     let (mut status, mut stat) = (0, Value::Null);
     until("a node answers", async || {
         (status, stat) = cluster.get(node, &format!("/stat?path={path}")).await;
@@ -22,23 +22,23 @@ async fn look(cluster: &Cluster, node: usize, path: &str) {
 
 /// Reads from every follower immediately after the leader acknowledges a write.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_acknowledged_is_seen_at_every_node() {
+async fn acknowledged_writes_are_visible_at_every_node() {
     const ROUNDS: usize = 200;
     let cluster = Cluster::start(3, 0).await;
     let admin = &cluster.admin;
     let leader = cluster.leader().await;
     for round in 0..ROUNDS {
         let path = format!("/{round}");
-        let (status, made) = cluster.insist(admin, leader, "/mkdir", &json!({"path": path})).await;
-        assert_eq!(status, 201, "{made}");
+        let (status, created) = cluster.post_with_retry(admin, leader, "/mkdir", &json!({"path": path})).await;
+        assert_eq!(status, 201, "{created}");
         let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
-        tokio::join!(look(&cluster, one, &path), look(&cluster, other, &path));
+        tokio::join!(assert_visible(&cluster, one, &path), assert_visible(&cluster, other, &path));
     }
 }
 
 /// Files move between the first and last directory of a tree. A consistent listing shows each in exactly one of them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_listing_is_of_one_moment() {
+async fn listing_reads_one_snapshot() {
     /// The number of directories between the first and the last. Each has a file, because a listing skips empty ones.
     const BETWEEN: usize = 400;
     const MOVERS: usize = 8;
@@ -46,25 +46,26 @@ async fn a_listing_is_of_one_moment() {
     const MOVES: usize = 400;
     let cluster = Cluster::start(1, 1).await;
     let admin = &cluster.admin;
-    let made = (0..BETWEEN).map(async |at| {
+    let created = (0..BETWEEN).map(async |at| {
         let path = format!("/write?path=/m{at:03}/between");
-        let (status, made) = cluster.insist_put(admin, 0, &path, b"x").await;
-        assert_eq!(status, 201, "{made}");
+        let (status, created) = cluster.put_with_retry(admin, 0, &path, b"x").await;
+        assert_eq!(status, 201, "{created}");
     });
-    futures_util::stream::iter(made).buffer_unordered(16).collect::<Vec<()>>().await;
-    let (status, made) = cluster.insist(admin, 0, "/mkdir", &json!({"path": "/z"})).await;
-    assert_eq!(status, 201, "{made}");
+    futures_util::stream::iter(created).buffer_unordered(16).collect::<Vec<()>>().await;
+    let (status, created) = cluster.post_with_retry(admin, 0, "/mkdir", &json!({"path": "/z"})).await;
+    assert_eq!(status, 201, "{created}");
     let names: Vec<String> = (0..MOVERS).map(|mover| mover.to_string()).collect();
     for name in &names {
-        let (status, made) = cluster.insist_put(admin, 0, &format!("/write?path=/a/{name}"), b"x").await;
-        assert_eq!(status, 201, "{made}");
+        let (status, created) = cluster.put_with_retry(admin, 0, &format!("/write?path=/a/{name}"), b"x").await;
+        assert_eq!(status, 201, "{created}");
     }
 
     let (done, moves) = (AtomicBool::new(false), AtomicUsize::new(0));
     let movers = names.iter().map(async |name| {
         let mut ends = [format!("/a/{name}"), format!("/z/{name}")];
         while !done.load(Ordering::Relaxed) {
-            let (status, moved) = cluster.insist(admin, 0, "/move", &json!({"from": ends[0], "to": ends[1]})).await;
+            let (status, moved) =
+                cluster.post_with_retry(admin, 0, "/move", &json!({"from": ends[0], "to": ends[1]})).await;
             assert_eq!(status, 200, "{moved}");
             ends.reverse();
             moves.fetch_add(1, Ordering::Relaxed);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ringmaster::client::Directory;
 
 use crate::signals::stop;
-use crate::work::{Report, Work, from_environment};
+use crate::work::{Workload, WorkloadReport, from_environment};
 use ringmaster_harness::Cluster;
 
 const CLIENTS: usize = 8;
@@ -14,25 +14,25 @@ const FULL_TRANSFERS: u64 = 20;
 const FULL_RESTARTS: u64 = 5;
 
 /// Asserts a valid history without failed requests. With `full`, also limits the length of outages.
-fn judge(report: &Report, label: &str, full: bool) {
+fn check_report(report: &WorkloadReport, label: &str, full: bool) {
     report.print(label);
     report.expect_clean();
     report.expect_no_failed_request();
     if full {
-        let most = Duration::from_millis(250);
-        report.expect_outages(most, most);
+        let limit = Duration::from_millis(250);
+        report.expect_outages(limit, limit);
     }
 }
 
 /// `RINGMASTER_TEST_TRANSFERS=20 RINGMASTER_TEST_CLIENTS=32` is the full number.
 #[tokio::test(flavor = "multi_thread")]
-async fn hand_overs_by_command_under_clients_fail_no_request() {
+async fn leadership_transfers_under_load_fail_no_request() {
     let transfers = from_environment("RINGMASTER_TEST_TRANSFERS").unwrap_or(4);
     let cluster = Cluster::start(3, 3).await;
     let urls = cluster.nodes.iter().map(|node| node.url.parse().expect("a url")).collect();
     let admin = Directory::new(urls, Some(cluster.admin.token.clone())).expect("a client");
-    let work = Work::begin(&cluster, CLIENTS).await;
-    work.goes_on().await;
+    let work = Workload::start(&cluster, CLIENTS).await;
+    work.wait_for_progress().await;
     for round in 0..transfers {
         let leader = cluster.leader().await as u64 + 1;
         work.mark();
@@ -41,9 +41,13 @@ async fn hand_overs_by_command_under_clients_fail_no_request() {
         let done = admin.transfer(to).await.expect("it is handed over");
         assert!(done.done, "{done:?}");
         assert!(to.is_none_or(|to| to == done.node_id), "{done:?}");
-        work.goes_on().await;
+        work.wait_for_progress().await;
     }
-    judge(&work.end(&cluster).await, &format!("{transfers} hand-overs by command"), transfers >= FULL_TRANSFERS);
+    check_report(
+        &work.finish(&cluster).await,
+        &format!("{transfers} hand-overs by command"),
+        transfers >= FULL_TRANSFERS,
+    );
 }
 
 /// `RINGMASTER_TEST_RESTARTS=5 RINGMASTER_TEST_CLIENTS=32` is the full number.
@@ -51,8 +55,8 @@ async fn hand_overs_by_command_under_clients_fail_no_request() {
 async fn rolling_restarts_under_clients_fail_no_request() {
     let restarts = from_environment("RINGMASTER_TEST_RESTARTS").unwrap_or(1);
     let mut cluster = Cluster::start(3, 3).await;
-    let work = Work::begin(&cluster, CLIENTS).await;
-    work.goes_on().await;
+    let work = Workload::start(&cluster, CLIENTS).await;
+    work.wait_for_progress().await;
     for _ in 0..restarts {
         // Starts with the leader, so that its successor must also hand over when it restarts.
         let leader = cluster.leader().await;
@@ -64,11 +68,11 @@ async fn rolling_restarts_under_clients_fail_no_request() {
                 "{}",
                 cluster.nodes[node].log_tail()
             );
-            work.goes_on().await;
+            work.wait_for_progress().await;
             cluster.nodes[node].start();
             cluster.wait_ready().await;
-            work.goes_on().await;
+            work.wait_for_progress().await;
         }
     }
-    judge(&work.end(&cluster).await, &format!("{restarts} rolling restarts"), restarts >= FULL_RESTARTS);
+    check_report(&work.finish(&cluster).await, &format!("{restarts} rolling restarts"), restarts >= FULL_RESTARTS);
 }

@@ -8,9 +8,9 @@ use std::process::{Child, Command, Stdio};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use crate::disks::Disks;
+use crate::disks::LoopDisks;
 use crate::signals::freeze;
-use crate::work::Work;
+use crate::work::Workload;
 use ringmaster_harness::{Cluster, Process, Setup, noise, until};
 use ringmaster_testkit::skip::skip;
 
@@ -44,18 +44,18 @@ fn identity(folder: &Path) -> Value {
 /// The disk's entry in `/ring`.
 async fn row(cluster: &Cluster, folder: &Path) -> Value {
     let ring = cluster.get(0, "/ring").await.1;
-    let is_it = |row: &&Value| ring["paths"][row["server_id"].to_string()] == json!(folder);
-    ring["servers"].as_array().unwrap().iter().find(is_it).cloned().unwrap_or_default()
+    let is_match = |row: &&Value| ring["paths"][row["server_id"].to_string()] == json!(folder);
+    ring["servers"].as_array().unwrap().iter().find(is_match).cloned().unwrap_or_default()
 }
 
 /// The state and the epoch of each disk.
-async fn standings(cluster: &Cluster, folders: &[PathBuf]) -> Vec<[Value; 2]> {
-    let standing = async |folder: &PathBuf| {
+async fn disk_states(cluster: &Cluster, folders: &[PathBuf]) -> Vec<[Value; 2]> {
+    let disk_state = async |folder: &PathBuf| {
         until("its path is known", async || !row(cluster, folder).await.is_null()).await;
         let row = row(cluster, folder).await;
         [row["state"].clone(), row["epoch"].clone()]
     };
-    join_all(folders.iter().map(standing)).await
+    join_all(folders.iter().map(disk_state)).await
 }
 
 fn content(number: u64) -> Vec<u8> {
@@ -66,8 +66,9 @@ fn content(number: u64) -> Vec<u8> {
 async fn write(cluster: &Cluster, numbers: std::ops::Range<u64>) {
     let write = async |number: u64| {
         let bytes = content(number);
-        let (status, said) = cluster.insist_put(&cluster.admin, 0, &format!("/write?path=/{number}"), &bytes).await;
-        assert!(matches!(status, 200 | 201), "{said}");
+        let (status, reply) =
+            cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path=/{number}"), &bytes).await;
+        assert!(matches!(status, 200 | 201), "{reply}");
     };
     join_all(numbers.map(write)).await;
 }
@@ -85,13 +86,13 @@ async fn copies_return_to_two_machines_after_one_was_down_and_admins_see_the_pat
     let (mut cluster, folders) = start(&Setup::new(1, 2).with_short_grace_periods(), four_folders).await;
     write(&cluster, 0..16).await;
     assert!(every_file_is_on_two_machines(&cluster).await);
-    standings(&cluster, &folders).await;
+    disk_states(&cluster, &folders).await;
     assert_eq!(cluster.get_as(&cluster.user("ann").await, 0, "/ring").await.1["paths"], json!({}));
 
     cluster.servers[1].kill();
     until("both disks are down, and the other machine has two copies of every file", async || {
         let listed = cluster.listed(&cluster.admin).await;
-        standings(&cluster, &folders[2..]).await.iter().all(|[state, _]| *state == "down")
+        disk_states(&cluster, &folders[2..]).await.iter().all(|[state, _]| *state == "down")
             && listed.iter().all(|file| file.counted.len() == 2)
     })
     .await;
@@ -109,16 +110,16 @@ async fn copies_return_to_two_machines_after_one_was_down_and_admins_see_the_pat
 
 #[tokio::test(flavor = "multi_thread")]
 async fn machines_with_several_disks_lose_power_and_nothing_acknowledged() {
-    let Some(mut disks) = Disks::make(4, 1024) else { return };
+    let Some(mut disks) = LoopDisks::create(4, 1024) else { return };
     let (mut cluster, folders) = start(&Setup::new(1, 2), |_| (0..4).map(|disk| disks.data(disk)).collect()).await;
-    let work = Work::begin(&cluster, 4).await;
+    let work = Workload::start(&cluster, 4).await;
     for machines in [0..1, 0..2] {
-        work.goes_on().await;
+        work.wait_for_progress().await;
         work.mark();
         let hit: Vec<usize> = (2 * machines.start..2 * machines.end).collect();
         // A machine without power sends nothing. A server that outlived its disks would report their errors to clients.
         cluster.servers[machines.clone()].iter().for_each(freeze);
-        disks.cut(&hit);
+        disks.cut_power(&hit);
         cluster.servers[machines.clone()].iter_mut().for_each(Process::kill);
         for disk in &hit {
             disks.remount(*disk);
@@ -134,24 +135,24 @@ async fn machines_with_several_disks_lose_power_and_nothing_acknowledged() {
         .await;
         cluster.wait_for_servers(4).await;
     }
-    work.goes_on().await;
-    let report = work.end(&cluster).await;
+    work.wait_for_progress().await;
+    let report = work.finish(&cluster).await;
     assert_eq!(report.violations, Vec::<String>::new(), "what was acknowledged is gone");
     report.expect_clean();
-    drop(cluster); // Before its disks.
+    drop(cluster); // Stop it before releasing its disks.
 }
 
 /// The servers outlive their disks, so they report every copy that is read as damaged.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_return_after_all_their_disks_failed_under_running_servers() {
-    let Some(mut disks) = Disks::make(4, 1024) else { return };
+    let Some(mut disks) = LoopDisks::create(4, 1024) else { return };
     let setup = Setup::new(1, 2).with("RINGMASTER__REPLICATION__INTERVAL", "2s");
     let (mut cluster, _) = start(&setup, |_| (0..4).map(|disk| disks.data(disk)).collect()).await;
     write(&cluster, 0..16).await;
     let read_all = async |cluster: &Cluster| {
         join_all((0..16).map(async |number| cluster.read(&cluster.admin, 0, &format!("/{number}")).await)).await
     };
-    disks.cut(&[0, 1, 2, 3]);
+    disks.cut_power(&[0, 1, 2, 3]);
     assert!(read_all(&cluster).await.iter().any(Result::is_err));
 
     cluster.servers.iter_mut().for_each(Process::kill);
@@ -160,16 +161,16 @@ async fn files_return_after_all_their_disks_failed_under_running_servers() {
     let expected: Vec<_> = (0..16).map(|number| Ok(content(number))).collect();
     until("every file is readable", async || read_all(&cluster).await == expected).await;
     until("every file is on both machines", async || every_file_is_on_two_machines(&cluster).await).await;
-    drop(cluster); // Before its disks.
+    drop(cluster); // Stop it before releasing its disks.
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hung_disk_is_avoided_and_the_other_disk_of_its_process_goes_on() {
-    let Some(disks) = Disks::make(1, 1024) else { return };
+async fn hung_disk_is_avoided_and_its_sibling_keeps_serving() {
+    let Some(disks) = LoopDisks::create(1, 1024) else { return };
     let with_real_disk = |dir: &Path| [vec![disks.data(0)], four_folders(dir).split_off(1)].concat();
     let (cluster, folders) = start(&Setup::new(1, 2), with_real_disk).await;
     write(&cluster, 0..8).await;
-    let before = standings(&cluster, &folders[1..]).await;
+    let before = disk_states(&cluster, &folders[1..]).await;
 
     let frozen = disks.freeze(0);
     write(&cluster, 8..72).await;
@@ -180,7 +181,7 @@ async fn a_hung_disk_is_avoided_and_the_other_disk_of_its_process_goes_on() {
     .await;
     write(&cluster, 72..88).await;
     until("every file is on both machines", async || every_file_is_on_two_machines(&cluster).await).await;
-    assert_eq!(standings(&cluster, &folders[1..]).await, before);
+    assert_eq!(disk_states(&cluster, &folders[1..]).await, before);
 
     drop(frozen);
     until("the disk is used again", async || {
@@ -188,7 +189,7 @@ async fn a_hung_disk_is_avoided_and_the_other_disk_of_its_process_goes_on() {
         row["state"] == "up" && row["cannot_write"].is_null()
     })
     .await;
-    drop(cluster); // Before its disk.
+    drop(cluster); // Stop it before releasing its disk.
 }
 
 /// Fails every sync of a data directory's first pack segment, until it is dropped.
@@ -205,7 +206,7 @@ impl FailingSyncs {
         is_available
     }
 
-    fn of(server: &Process, folder: &Path) -> Self {
+    fn attach(server: &Process, folder: &Path) -> Self {
         let mut segments =
             fs::read_dir(folder.join("packs")).unwrap().map(|salt| salt.unwrap().path().join("00000001"));
         let segment = segments.find(|path| path.exists()).expect("the disk has small copies");
@@ -240,14 +241,14 @@ async fn a_failed_sync_fences_one_disk_until_it_is_verified() {
     }
     let (cluster, folders) = start(&Setup::new(1, 2), four_folders).await;
     write(&cluster, 0..32).await;
-    let before = standings(&cluster, &folders).await;
-    let failing = FailingSyncs::of(&cluster.servers[0], &folders[0]);
+    let before = disk_states(&cluster, &folders).await;
+    let failing = FailingSyncs::attach(&cluster.servers[0], &folders[0]);
     write_until_a_sync_fails(&cluster).await;
     drop(failing);
 
     until("the disk is verified", async || cluster.servers[0].log_text().contains(VERIFIED)).await;
     until("every file is on both machines", async || every_file_is_on_two_machines(&cluster).await).await;
-    let after = standings(&cluster, &folders).await;
+    let after = disk_states(&cluster, &folders).await;
     assert_ne!(after[0][1], before[0][1], "its copies were in doubt");
     assert_eq!(after[1..], before[1..]);
 }
@@ -259,7 +260,7 @@ async fn a_server_with_one_disk_exits_after_a_failed_sync_and_verifies_at_its_ne
     }
     let mut cluster = Cluster::start(1, 3).await;
     write(&cluster, 0..32).await;
-    let failing = FailingSyncs::of(&cluster.servers[0], &cluster.servers[0].data);
+    let failing = FailingSyncs::attach(&cluster.servers[0], &cluster.servers[0].data);
     write_until_a_sync_fails(&cluster).await;
     drop(failing);
     assert_eq!(cluster.servers[0].wait_exit().await, Some(1));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::members::in_background;
+use crate::members::run_cli;
 use crate::signals::{freeze, stop, thaw};
 use ringmaster_harness::{Cluster, until};
 
@@ -18,7 +18,7 @@ async fn line(cluster: &Cluster, node: usize, words: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_change_of_the_leader_has_its_line_and_its_count() {
+async fn leader_changes_are_logged_and_counted() {
     let mut cluster = Cluster::start(3, 1).await;
     let first = cluster.leader().await;
     line(&cluster, first, &["this node is now the leader", "reason"]).await;
@@ -28,7 +28,7 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
     // A transfer requested by an admin.
     let second = (first + 1) % 3;
     until("leadership goes where it is told", async || {
-        in_background(&cluster, &["cluster", "transfer", &(second + 1).to_string()]).await.0 == 0
+        run_cli(&cluster, &["cluster", "transfer", &(second + 1).to_string()]).await.0 == 0
     })
     .await;
     until("it is counted", async || step_downs(&cluster, first, "asked").await == 1).await;
@@ -77,7 +77,7 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_change_of_a_file_server_has_its_line_and_its_count() {
+async fn file_server_changes_are_logged_and_counted() {
     let mut cluster = Cluster::start(3, 3).await;
     let count = async |cluster: &Cluster, node: usize, change: &str| {
         let text = cluster.metrics(&cluster.nodes[node]).await;
@@ -99,8 +99,8 @@ async fn each_change_of_a_file_server_has_its_line_and_its_count() {
     for (arguments, change) in
         [(&["ring", "drain", "1"][..], "draining"), (&["ring", "drain", "1", "--cancel"], "kept")]
     {
-        let (code, said) = in_background(&cluster, arguments).await;
-        assert_eq!(code, 0, "{said}");
+        let (code, output) = run_cli(&cluster, arguments).await;
+        assert_eq!(code, 0, "{output}");
         for node in 0..3 {
             until("it is counted", async || count(&cluster, node, change).await >= 1).await;
             line(&cluster, node, &["file server state changed", &format!("change=\"{change}\"")]).await;

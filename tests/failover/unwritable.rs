@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use crate::disks::Disks;
+use crate::disks::LoopDisks;
 use ringmaster_harness::{Cluster, Setup, noise, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_becomes_read_only_is_passed_by_before_anybody_writes_and_is_read() {
-    let Some(disks) = Disks::make(1, 64) else { return };
+async fn read_only_disk_is_detected_without_writes_and_stays_readable() {
+    let Some(disks) = LoopDisks::create(1, 64) else { return };
     let mut cluster = Cluster::prepare(&Setup::new(1, 2));
-    disks.give(0, &cluster.servers[0]);
+    disks.assign(0, &cluster.servers[0]);
     cluster.start_all();
     cluster.wait_ready().await;
     cluster.admin = cluster.user("admin").await;
     cluster.wait_for_servers(2).await;
     let old = noise(1, 300_000);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/old", &old).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/old", &old).await.0, 201);
 
     disks.make_read_only(0);
     let url = cluster.servers[0].url.clone();
@@ -34,12 +34,12 @@ async fn a_disk_that_becomes_read_only_is_passed_by_before_anybody_writes_and_is
     assert_eq!((status, stat["replicas"].as_array().map(Vec::len)), (201, Some(1)), "{stat}");
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
     // A failed deletion does not make the server suspect, and it still serves reads when the other server is down.
-    let (status, said) = cluster.post(&cluster.admin, 0, "/delete", &serde_json::json!({"path": "/new"})).await;
-    assert_eq!(status, 204, "{said}");
+    let (status, reply) = cluster.post(&cluster.admin, 0, "/delete", &serde_json::json!({"path": "/new"})).await;
+    assert_eq!(status, 204, "{reply}");
     cluster.servers[1].kill();
     assert_eq!(cluster.read(&cluster.admin, 0, "/old").await.as_ref(), Ok(&old));
     let row = row(&cluster).await;
     assert_eq!(row["state"], "up", "{row}");
     assert!(cluster.servers[0].is_started());
-    drop(cluster); // Before its disk.
+    drop(cluster); // Stop it before releasing its disk.
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::members;
 use crate::signals::stop;
-use crate::work::Work;
+use crate::work::Workload;
 use ringmaster_harness::{Cluster, this_release, until};
 use ringmaster_testkit::skip::skip;
 
@@ -39,78 +39,78 @@ async fn schema(cluster: &Cluster, node: usize) -> Option<u64> {
 
 /// Uses the next schema's new command and its new field of an existing command.
 async fn use_the_next_schema(cluster: &Cluster, node: usize) -> [(u16, String); 2] {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for (call, path) in [("/label", "/"), ("/label/mkdir", "/labelled")] {
-        let (status, said) = cluster.post(&cluster.admin, node, call, &json!({"path": path, "label": "ours"})).await;
-        answers.push((status, said.to_string()));
+        let (status, reply) = cluster.post(&cluster.admin, node, call, &json!({"path": path, "label": "ours"})).await;
+        responses.push((status, reply.to_string()));
     }
-    answers.try_into().expect("two")
+    responses.try_into().expect("two")
 }
 
 /// Starts a node and asserts that it exits with an error that contains `reason`.
-async fn refuses_to_start(cluster: &mut Cluster, node: usize, binary: PathBuf, because: &str) {
+async fn refuses_to_start(cluster: &mut Cluster, node: usize, binary: PathBuf, reason: &str) {
     let node = &mut cluster.nodes[node];
     node.binary = binary;
     node.start();
     let code = node.wait_exit().await;
     assert!(code.is_some_and(|code| code != 0), "{code:?}");
-    assert!(node.log_tail().contains(because), "{because}:\n{}", node.log_tail());
+    assert!(node.log_tail().contains(reason), "{reason}:\n{}", node.log_tail());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_upgraded_under_clients_and_back_until_the_last_node() {
+async fn rolling_upgrade_is_reversible_until_the_last_node() {
     let Some(next) = next_release() else { return };
     let mut cluster = Cluster::start(3, 3).await;
-    let work = Work::begin(&cluster, CLIENTS).await;
-    work.goes_on().await;
+    let work = Workload::start(&cluster, CLIENTS).await;
+    work.wait_for_progress().await;
 
     // The leader first: the order does not matter.
     let first = cluster.leader().await;
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
     change_release(&mut cluster, first, &next).await;
     change_release(&mut cluster, second, &next).await;
-    work.goes_on().await;
-    for (status, said) in use_the_next_schema(&cluster, first).await {
-        assert_eq!(status, 400, "{said}");
-        assert!(said.contains(&format!("schema {NEXT}")) && said.contains("upgrade all directory nodes"), "{said}");
+    work.wait_for_progress().await;
+    for (status, reply) in use_the_next_schema(&cluster, first).await {
+        assert_eq!(status, 400, "{reply}");
+        assert!(reply.contains(&format!("schema {NEXT}")) && reply.contains("upgrade all directory nodes"), "{reply}");
     }
 
     // A downgrade works, because no node has committed to the next schema or written any of it.
     for node in [first, second] {
         change_release(&mut cluster, node, &this_release()).await;
     }
-    work.goes_on().await;
+    work.wait_for_progress().await;
     assert_eq!(schema(&cluster, third).await, Some(CURRENT));
 
     // Upgrading all nodes, in another order, raises the schema automatically.
     for node in [third, first, second] {
         assert_eq!(schema(&cluster, third).await, Some(CURRENT));
         change_release(&mut cluster, node, &next).await;
-        work.goes_on().await;
+        work.wait_for_progress().await;
     }
     for node in 0..3 {
         until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(NEXT)).await;
     }
     // The cluster is less than a day old and no check was requested, so only the raise can trigger one.
     until("a full check follows the raise", async || cluster.get(first, "/admin/check").await.1["agree"] == true).await;
-    for (status, said) in use_the_next_schema(&cluster, second).await {
-        assert!([201, 204].contains(&status), "{status} {said}");
+    for (status, reply) in use_the_next_schema(&cluster, second).await {
+        assert!([201, 204].contains(&status), "{status} {reply}");
     }
     for node in 0..3 {
         for path in ["/", "/labelled"] {
-            let (status, said) = cluster.get(node, &format!("/label?path={path}")).await;
-            assert_eq!((status, &said["label"]), (200, &json!("ours")), "{said}");
+            let (status, reply) = cluster.get(node, &format!("/label?path={path}")).await;
+            assert_eq!((status, &reply["label"]), (200, &json!("ours")), "{reply}");
         }
     }
-    work.goes_on().await;
-    let report = work.end(&cluster).await;
+    work.wait_for_progress().await;
+    let report = work.finish(&cluster).await;
     report.print("an upgrade, half of it taken back, and another one");
     report.expect_clean();
     report.expect_no_failed_request();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
+async fn old_release_is_refused_after_the_schema_is_raised() {
     let Some(next) = next_release() else { return };
     let mut cluster = Cluster::start(3, 1).await;
     for node in 0..3 {
@@ -146,15 +146,15 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
     members::spare(&mut cluster, 4);
     cluster.nodes[3].binary = this_release();
     cluster.nodes[3].start();
-    let (code, said) = members::add(&cluster, 4).await;
+    let (code, reply) = members::add(&cluster, 4).await;
     assert!(
-        code != 0 && said.contains(&format!("supports only schema {CURRENT}, but the cluster uses schema {NEXT}")),
-        "{code} {said}"
+        code != 0 && reply.contains(&format!("supports only schema {CURRENT}, but the cluster uses schema {NEXT}")),
+        "{code} {reply}"
     );
     cluster.nodes[3].kill();
     cluster.nodes[3].binary = next;
     cluster.nodes[3].start();
-    let (code, said) = members::add(&cluster, 4).await;
-    assert_eq!(code, 0, "{said}");
+    let (code, reply) = members::add(&cluster, 4).await;
+    assert_eq!(code, 0, "{reply}");
     until("the new node is at the cluster's schema", async || schema(&cluster, 3).await == Some(NEXT)).await;
 }

@@ -2,7 +2,7 @@
 //! few files on which one group of clients races.
 
 mod client;
-mod guest;
+mod dav_s3;
 mod inspect;
 mod report;
 
@@ -20,53 +20,53 @@ use tokio::task::JoinHandle;
 use crate::history::{Moment, NAMES, Outcome, Record, check};
 use ringmaster_harness::{Cluster, until};
 
-use self::client::Client;
-use self::guest::Guest;
+use self::client::WorkloadClient;
+use self::dav_s3::DavS3Client;
 use self::report::Outage;
-pub(crate) use self::report::Report;
+pub(crate) use self::report::WorkloadReport;
 
 /// The number of patient clients that share one place.
-const CLIENTS_IN_A_GROUP: usize = 4;
+const CLIENTS_PER_GROUP: usize = 4;
 /// One impatient client runs for this many patient ones. It gives up early, which produces unknown outcomes.
-const PATIENT_TO_IMPATIENT: usize = 4;
+const PATIENT_PER_IMPATIENT: usize = 4;
 /// A group moves to a fresh place after this many requests or unknown outcomes, because each makes a place slower to
 /// check.
-const REQUESTS_IN_A_PLACE: u32 = 400;
-const UNKNOWN_IN_A_PLACE: u32 = 5;
+const MAX_REQUESTS_PER_PLACE: u32 = 400;
+const MAX_UNKNOWN_PER_PLACE: u32 = 5;
 /// The smallest extent that the policy allows.
 const EXTENT: usize = 4 << 20;
 /// The size of each group's range of place numbers.
-const MOST_PLACES: u32 = 1_000_000;
+const MAX_PLACES: u32 = 1_000_000;
 
 /// Clients that write, read, update, lock, unlock, list, move and delete through all nodes, and record each operation.
 ///
 /// Most are *patient*: they use the CLI's timeouts, their outages are measured, and none of their requests may fail.
 /// *Impatient* clients pick random nodes and give up early, which produces unknown outcomes, requests through followers
 /// and idempotent retries. Further clients use WebDAV and S3.
-pub(crate) struct Work {
-    shared: Arc<Shared>,
+pub(crate) struct Workload {
+    shared: Arc<WorkloadState>,
     clients: Vec<JoinHandle<()>>,
 }
 
-struct Shared {
+struct WorkloadState {
     record: Record,
     seed: u64,
     /// The parent directory of all places.
     root: String,
     stop: AtomicBool,
-    groups: Vec<Group>,
-    patient: Vec<Patient>,
+    groups: Vec<ClientGroup>,
+    patient: Vec<ClientProgress>,
     /// The times of the events from which outages are measured.
     marks: Mutex<Vec<Moment>>,
     failed: Mutex<Vec<String>>,
     /// Violations found without the history checker.
-    wrong: Mutex<Vec<String>>,
+    violations: Mutex<Vec<String>>,
     /// The longest pause of a client between two requests.
-    pause: u64,
+    max_pause_us: u64,
 }
 
 #[derive(Default)]
-struct Group {
+struct ClientGroup {
     place: AtomicU32,
     requests: AtomicU32,
     unknown: AtomicU32,
@@ -74,15 +74,15 @@ struct Group {
 
 /// The successful requests of one patient client.
 #[derive(Default)]
-struct Patient {
+struct ClientProgress {
     successes: AtomicU64,
-    moments: Mutex<Vec<Moment>>,
+    success_times: Mutex<Vec<Moment>>,
 }
 
-impl Work {
+impl Workload {
     /// Starts clients that race on a few shared files. `RINGMASTER_TEST_CLIENTS` overrides their number. Uses
     /// `RINGMASTER_TEST_SEED` or a fresh seed, and prints it.
-    pub(crate) async fn begin(cluster: &Cluster, clients: usize) -> Self {
+    pub(crate) async fn start(cluster: &Cluster, clients: usize) -> Self {
         static RUNS: AtomicU64 = AtomicU64::new(1);
         let clients = from_environment("RINGMASTER_TEST_CLIENTS").map_or(clients, |given| given as usize);
         let fresh = u64::from(std::process::id()) << 8 | RUNS.fetch_add(1, Ordering::Relaxed);
@@ -90,46 +90,47 @@ impl Work {
         println!("RINGMASTER_TEST_SEED={seed}");
         let policy = json!({"extent_bytes": EXTENT});
         let running = (0..cluster.nodes.len()).find(|node| cluster.nodes[*node].is_started()).expect("a node");
-        let (status, answer) = cluster.insist(&cluster.admin, running, "/admin/policy", &policy).await;
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = cluster.post_with_retry(&cluster.admin, running, "/admin/policy", &policy).await;
+        assert_eq!(status, 200, "{response}");
         let key = json!({"name": "guests", "permission": "write"});
-        let (status, key) = cluster.insist(&cluster.admin, running, "/keys", &key).await;
+        let (status, key) = cluster.post_with_retry(&cluster.admin, running, "/keys", &key).await;
         assert_eq!(status, 201, "{key}");
-        let half = |of: &str| key[of].as_str().expect("text").to_owned();
-        let key = Credentials::new(half("access_key"), half("secret_key"));
-        let impatient = clients.div_ceil(PATIENT_TO_IMPATIENT);
-        let groups = clients.div_ceil(CLIENTS_IN_A_GROUP);
+        let field = |of: &str| key[of].as_str().expect("text").to_owned();
+        let key = Credentials::new(field("access_key"), field("secret_key"));
+        let impatient = clients.div_ceil(PATIENT_PER_IMPATIENT);
+        let groups = clients.div_ceil(CLIENTS_PER_GROUP);
         // The name is unique even if the seed is reused.
         let name = format!("work-{seed}-{fresh:x}");
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(WorkloadState {
             record: Record::begin(cluster.dir.path(), &name),
             seed,
             root: format!("/{name}"),
             stop: AtomicBool::new(false),
-            groups: (0..groups).map(|_| Group::default()).collect(),
-            patient: (0..clients).map(|_| Patient::default()).collect(),
+            groups: (0..groups).map(|_| ClientGroup::default()).collect(),
+            patient: (0..clients).map(|_| ClientProgress::default()).collect(),
             marks: Mutex::default(),
             failed: Mutex::default(),
-            wrong: Mutex::default(),
-            pause: 2_000 * (clients + impatient) as u64,
+            violations: Mutex::default(),
+            max_pause_us: 2_000 * (clients + impatient) as u64,
         });
         // S3 clients use the root as a bucket, so it must exist.
-        let (status, made) = cluster.insist(&cluster.admin, running, "/mkdir", &json!({"path": shared.root})).await;
-        assert_eq!(status, 201, "{made}");
+        let (status, created) =
+            cluster.post_with_retry(&cluster.admin, running, "/mkdir", &json!({"path": shared.root})).await;
+        assert_eq!(status, 201, "{created}");
         let nodes = cluster.nodes.iter().filter(|node| node.is_started());
         let urls: Vec<url::Url> = nodes.map(|node| node.url.parse().expect("a url")).collect();
         let token = || Some(cluster.admin.token.clone());
         let patient = (0..clients).map(|number| {
             let directory = Directory::new(urls.clone(), token()).expect("a client");
-            Client::new(number, &shared, vec![directory]).work()
+            WorkloadClient::new(number, &shared, vec![directory]).run()
         });
         let impatient = (0..impatient).map(|number| {
-            let directory = Directory::with_limits(urls.clone(), token(), hasty()).expect("a client");
+            let directory = Directory::with_limits(urls.clone(), token(), short_timeouts()).expect("a client");
             let each = urls.iter().map(|url| directory.at(url.clone()).expect("a url")).collect();
-            Client::new(clients + number, &shared, each).work()
+            WorkloadClient::new(clients + number, &shared, each).run()
         });
         let all = shared.patient.len() + impatient.len();
-        let guests = (0..groups).map(|group| Guest::new(all + group, group, &shared, cluster, &key).work());
+        let guests = (0..groups).map(|group| DavS3Client::new(all + group, group, &shared, cluster, &key).run());
         let mut running: Vec<JoinHandle<()>> = patient.map(tokio::spawn).collect();
         running.extend(impatient.map(tokio::spawn));
         running.extend(guests.map(tokio::spawn));
@@ -137,8 +138,8 @@ impl Work {
     }
 
     /// Waits until every patient client has had three more successes.
-    pub(crate) async fn goes_on(&self) {
-        let count = |patient: &Patient| patient.successes.load(Ordering::Relaxed);
+    pub(crate) async fn wait_for_progress(&self) {
+        let count = |patient: &ClientProgress| patient.successes.load(Ordering::Relaxed);
         let wanted: Vec<u64> = self.shared.patient.iter().map(|patient| count(patient) + 3).collect();
         until("every client gets on", async || {
             self.shared.patient.iter().zip(&wanted).all(|(patient, wanted)| count(patient) >= *wanted)
@@ -153,13 +154,13 @@ impl Work {
 
     /// Reads the current files concurrently through one node, with the CLI's timeouts, and adds the responses to the
     /// history.
-    pub(crate) fn look_through(&self, cluster: &Cluster, node: usize) -> JoinHandle<()> {
-        inspect::look_through(&self.shared, cluster, node)
+    pub(crate) fn read_through(&self, cluster: &Cluster, node: usize) -> JoinHandle<()> {
+        inspect::read_through(&self.shared, cluster, node)
     }
 
     /// Stops the clients, reads every file through every running node, and checks the history. Violations are reported
     /// and cause no panic.
-    pub(crate) async fn end(self, cluster: &Cluster) -> Report {
+    pub(crate) async fn finish(self, cluster: &Cluster) -> WorkloadReport {
         self.shared.stop.store(true, Ordering::Relaxed);
         let stopped_at = self.shared.record.now();
         for client in self.clients {
@@ -175,17 +176,17 @@ impl Work {
             (found, began.elapsed())
         };
         println!("{} requests checked in {} ms", ops.len(), checked.as_millis());
-        violations.extend(std::mem::take(&mut *shared.wrong.lock()));
-        let kept = (!violations.is_empty()).then(|| shared.record.keep());
-        if let Some(kept) = &kept {
-            let mut text = format!("seed {}: the history is kept in {}", shared.seed, kept.display());
+        violations.extend(std::mem::take(&mut *shared.violations.lock()));
+        let saved_history = (!violations.is_empty()).then(|| shared.record.keep());
+        if let Some(saved_history) = &saved_history {
+            let mut text = format!("seed {}: the history is kept in {}", shared.seed, saved_history.display());
             let _ = write!(text, " (places are {}/GROUP-NUMBER)", shared.root);
             violations.push(text);
         }
         let acknowledged = |outcome: &Outcome| outcome.is_success();
-        Report {
+        WorkloadReport {
             violations,
-            kept,
+            saved_history,
             failed: std::mem::take(&mut *shared.failed.lock()),
             outages: shared.outages(stopped_at),
             acknowledged: ops.iter().filter(|op| op.act.changes() && acknowledged(&op.outcome)).count(),
@@ -196,7 +197,7 @@ impl Work {
 }
 
 /// The deadlines of an impatient client.
-fn hasty() -> Limits {
+fn short_timeouts() -> Limits {
     let milliseconds = Duration::from_millis;
     Limits {
         retry_for: milliseconds(900),
@@ -208,21 +209,21 @@ fn hasty() -> Limits {
     }
 }
 
-impl Shared {
+impl WorkloadState {
     /// Counts one request and returns the group's current place, advancing it if a limit is reached.
     fn place(&self, group: usize) -> u32 {
         let state = &self.groups[group];
         let requests = state.requests.fetch_add(1, Ordering::Relaxed);
-        if requests >= REQUESTS_IN_A_PLACE || state.unknown.load(Ordering::Relaxed) >= UNKNOWN_IN_A_PLACE {
+        if requests >= MAX_REQUESTS_PER_PLACE || state.unknown.load(Ordering::Relaxed) >= MAX_UNKNOWN_PER_PLACE {
             state.requests.store(0, Ordering::Relaxed);
             state.unknown.store(0, Ordering::Relaxed);
             state.place.fetch_add(1, Ordering::Relaxed);
         }
-        group as u32 * MOST_PLACES + state.place.load(Ordering::Relaxed)
+        group as u32 * MAX_PLACES + state.place.load(Ordering::Relaxed)
     }
 
     fn directory(&self, place: u32) -> String {
-        format!("{}/{}-{}", self.root, place / MOST_PLACES, place % MOST_PLACES)
+        format!("{}/{}-{}", self.root, place / MAX_PLACES, place % MAX_PLACES)
     }
 
     fn path(&self, place: u32, slot: usize) -> String {
@@ -234,10 +235,12 @@ impl Shared {
         let marks = self.marks.lock().clone();
         let mut outages = Vec::new();
         for patient in &self.patient {
-            let mut moments = patient.moments.lock().clone();
-            moments.push(end.max(moments.last().copied().unwrap_or(0)));
+            let mut success_times = patient.success_times.lock().clone();
+            success_times.push(end.max(success_times.last().copied().unwrap_or(0)));
             let nexts = marks.iter().skip(1).chain([&Moment::MAX]);
-            outages.extend(marks.iter().zip(nexts).filter_map(|(mark, next)| report::outage(&moments, *mark, *next)));
+            outages.extend(
+                marks.iter().zip(nexts).filter_map(|(mark, next)| report::outage(&success_times, *mark, *next)),
+            );
         }
         outages.sort_unstable();
         outages

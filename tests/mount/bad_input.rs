@@ -4,11 +4,11 @@ use ringmaster_harness::Setup;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::site::{MountPoint, Site, available};
+use crate::site::{MountFixture, MountPoint, available};
 
 #[tokio::test]
 async fn unsupported_and_invalid_calls_get_their_errno() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = [site.mount("a", &[]).await, site.mount("read-only", &["--read-only"]).await];
     site.key("read").await;
     let _reader = site.mount("read-key", &["--key-file", "key"]).await;
@@ -33,7 +33,7 @@ async fn unsupported_and_invalid_calls_get_their_errno() {
 
 #[tokio::test]
 async fn an_exceeded_quota_is_reported_by_close() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mount = site.mount("a", &[]).await;
     site.post("/admin/quota", json!({"username": "admin", "max_bytes": 100_000})).await;
     let program = site.program();
@@ -45,7 +45,7 @@ async fn an_exceeded_quota_is_reported_by_close() {
 
 #[tokio::test]
 async fn a_revoked_key_denies_access() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let key = site.key("write").await;
     let mut mount = site.mount("a", &["--key-file", "key"]).await;
     let program = site.program();
@@ -61,7 +61,7 @@ async fn a_revoked_key_denies_access() {
 
 #[tokio::test]
 async fn a_lost_quorum_blocks_calls_until_a_signal_the_timeout_or_its_return() {
-    let Some(mut site) = Site::set_up(Setup::new(3, 2), &[]).await else { return };
+    let Some(mut site) = MountFixture::set_up(Setup::new(3, 2), &[]).await else { return };
     let _mounts = [site.mount("a", &[]).await, site.mount("b", &["--outage-timeout", "5s"]).await];
     let [patient, mut signalled, impatient] = [(); 3].map(|()| site.program());
     for (program, path) in [(&patient, "a/f"), (&signalled, "a/g"), (&impatient, "b/h")] {
@@ -83,7 +83,7 @@ async fn a_lost_quorum_blocks_calls_until_a_signal_the_timeout_or_its_return() {
 
 #[tokio::test]
 async fn a_signal_ends_a_process_whose_mapped_pages_wait_for_a_quorum() {
-    let Some(mut site) = Site::set_up(Setup::new(3, 2), &[]).await else { return };
+    let Some(mut site) = MountFixture::set_up(Setup::new(3, 2), &[]).await else { return };
     let _mount = site.mount("a", &[]).await;
     let [mut writer, mut mapper] = [(); 2].map(|()| site.program());
     writer.run("f = os.open('a/f', O_CREAT | O_WRONLY); os.write(f, b'abc'); os.fsync(f); os.pwrite(f, b'A', 0)");
@@ -104,7 +104,7 @@ async fn a_full_cache_disk_loses_no_acknowledged_data() {
     if !available("root", "test $(id -u) = 0") {
         return;
     }
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _disk = MountPoint(site.folder.join("a.cache"));
     site.shell("mkdir a.cache; mount -t tmpfs -o size=1M,mode=700 tmpfs a.cache");
     let _mounts = site.two_mounts().await;
@@ -122,13 +122,13 @@ async fn a_full_cache_disk_loses_no_acknowledged_data() {
 }
 
 /// The error message of a shell command that must fail by itself.
-fn refusal(site: &Site, command: &str) -> String {
+fn refusal(site: &MountFixture, command: &str) -> String {
     site.shell(&format!("status=0; timeout 60 {command} 2>&1 || status=$?; ((status > 0 && status < 100))"))
 }
 
 #[tokio::test]
 async fn unusable_mount_points_and_folders_are_refused() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let mount = site.mount("a", &[]).await;
     let unused = ["free", "file"].map(|name| MountPoint(site.folder.join(name)));
     site.shell("mkdir free; touch file; echo kept >a/f");
@@ -152,7 +152,7 @@ async fn a_missing_fuse_device_is_named() {
     if !available("a mount namespace", "unshare --mount true") {
         return;
     }
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let message =
         refusal(&site, r#"unshare --mount sh -ec 'mkdir a; mount -t tmpfs tmpfs /dev; exec "$BINARY" mount /team a'"#);
     assert!(message.contains("/dev/fuse"), "{message}");

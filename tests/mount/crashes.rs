@@ -3,14 +3,14 @@
 use ringmaster_harness::{Setup, until};
 use rustix::process::Signal;
 
-use crate::program::Running;
-use crate::site::Site;
+use crate::program::ChildGuard;
+use crate::site::MountFixture;
 
-fn workload(site: &Site, action: &str, mount: &str) -> Running {
-    Running::start(site.command("python3").args(["-c", include_str!("crash_writer.py"), action, mount]))
+fn workload(site: &MountFixture, action: &str, mount: &str) -> ChildGuard {
+    ChildGuard::start(site.command("python3").args(["-c", include_str!("crash_writer.py"), action, mount]))
 }
 
-async fn more_rounds(site: &Site, writer: &mut Running) {
+async fn more_rounds(site: &MountFixture, writer: &mut ChildGuard) {
     let rounds = || site.folder.join("acknowledged").metadata().map_or(0, |file| file.len());
     let goal = rounds() + 4;
     until("more writes are acknowledged", async || {
@@ -22,7 +22,7 @@ async fn more_rounds(site: &Site, writer: &mut Running) {
 
 #[tokio::test]
 async fn writes_continue_when_the_leader_and_a_file_server_are_killed() {
-    let Some(mut site) = Site::set_up(Setup::new(3, 3), &[]).await else { return };
+    let Some(mut site) = MountFixture::set_up(Setup::new(3, 3), &[]).await else { return };
     let _a = site.mount("a", &[]).await;
     let mut writer = workload(&site, "write", "a");
     more_rounds(&site, &mut writer).await;
@@ -39,7 +39,7 @@ async fn writes_continue_when_the_leader_and_a_file_server_are_killed() {
 
 #[tokio::test]
 async fn a_killed_mount_loses_nothing_and_the_next_one_replaces_it() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let mut killed = site.mount("a", &[]).await;
     let unsynced = site.program();
     unsynced.run("Path('a/f').write_text('old old'); f = os.open('a/f', O_WRONLY)");
@@ -59,7 +59,7 @@ async fn a_killed_mount_loses_nothing_and_the_next_one_replaces_it() {
 
 #[tokio::test]
 async fn sigterm_commits_open_files_and_unmounts() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let mut mount = site.mount("a", &[]).await;
     let program = site.program();
     program.run("f = os.open('a/f', O_CREAT | O_WRONLY); os.write(f, b'unsynced')");
@@ -71,7 +71,7 @@ async fn sigterm_commits_open_files_and_unmounts() {
 
 #[tokio::test]
 async fn stopping_a_lazily_unmounted_mount_leaves_its_successor_alone() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let mut old = site.mount("a", &[]).await;
     let holder = site.program();
     holder.run("Path('a/f').write_text('kept'); f = os.open('a/f', O_RDONLY)");
@@ -85,7 +85,7 @@ async fn stopping_a_lazily_unmounted_mount_leaves_its_successor_alone() {
 
 #[tokio::test]
 async fn a_write_is_not_applied_to_a_file_that_a_restore_has_rolled_back() {
-    let Some(mut site) = Site::start(&[]).await else { return };
+    let Some(mut site) = MountFixture::start(&[]).await else { return };
     let mount = site.mount("a", &[]).await;
     let program = site.program();
     program.run("f = os.open('a/f', O_CREAT | O_WRONLY); os.write(f, b'AAAA'); os.fsync(f)");

@@ -1,10 +1,10 @@
 //! The behaviour of single files: versions, holes, attributes and unlinking.
 
-use crate::site::Site;
+use crate::site::MountFixture;
 
 #[tokio::test]
 async fn one_version_remains_per_open_and_close() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mount = site.mount("a", &[]).await;
     let program = site.program();
     for flags in ["O_CREAT", "O_APPEND", "O_TRUNC"] {
@@ -20,7 +20,7 @@ async fn one_version_remains_per_open_and_close() {
 
 #[tokio::test]
 async fn an_unlinked_file_stays_usable_until_it_is_closed() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = site.program();
     for (name, removal) in
@@ -41,7 +41,7 @@ async fn an_unlinked_file_stays_usable_until_it_is_closed() {
 
 #[tokio::test]
 async fn a_directory_has_a_link_for_each_subdirectory() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     assert_eq!(site.shell("mkdir -p a/d/{e,f} a/g; touch a/d/file; stat -c %h a/d a/g a/d/file"), "4\n2\n1");
     assert_eq!(site.shell("mv a/d/e a/g; rmdir a/d/f; stat -c %h a/d a/g b/d b/g"), "2\n3\n2\n3");
@@ -49,7 +49,7 @@ async fn a_directory_has_a_link_for_each_subdirectory() {
 
 #[tokio::test]
 async fn an_open_reader_sees_appends_to_its_cached_page() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mount = site.mount("a", &[]).await;
     let program = site.program();
     program.run("w = os.open('a/f', O_CREAT | O_WRONLY | O_APPEND); r = os.open('a/f', O_RDONLY)");
@@ -61,7 +61,7 @@ async fn an_open_reader_sees_appends_to_its_cached_page() {
 
 #[tokio::test]
 async fn holes_read_as_zeros_and_take_no_space() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = site.program();
     program.run("f = os.open('a/f', O_CREAT | O_RDWR); os.write(f, b'abcd'); os.fsync(f); os.ftruncate(f, 2)");
@@ -73,7 +73,7 @@ async fn holes_read_as_zeros_and_take_no_space() {
 
 #[tokio::test]
 async fn extended_attributes_links_and_special_files_reach_another_mount() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = site.program();
     program.run("Path('a/f').touch(); os.symlink('f', 'a/link'); os.mkfifo('a/pipe')");
@@ -92,7 +92,7 @@ async fn extended_attributes_links_and_special_files_reach_another_mount() {
 
 #[tokio::test]
 async fn a_large_file_enters_the_disk_cache_only_when_it_is_read_again() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     site.shell("head -c 128M /dev/urandom | tee local >a/f");
     let cached_mib_after_read = || -> u64 {
@@ -105,7 +105,7 @@ async fn a_large_file_enters_the_disk_cache_only_when_it_is_read_again() {
 
 #[tokio::test]
 async fn more_readers_than_blocks_in_memory_get_the_right_bytes() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = [site.mount("a", &[]).await, site.mount("b", &["--cache-size", "1MiB"]).await];
     site.shell("head -c 120M /dev/urandom | tee local >a/f");
     site.shell("seq 0 6 114 | xargs -P 20 -I @ cmp --ignore-initial=@M --bytes=6M local b/f");
@@ -113,7 +113,7 @@ async fn more_readers_than_blocks_in_memory_get_the_right_bytes() {
 
 #[tokio::test]
 async fn the_first_block_of_a_file_is_cached_again_after_its_eviction() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = [site.mount("a", &[]).await, site.mount("b", &["--cache-size", "16MiB"]).await];
     site.shell("head -c 3M /dev/urandom >a/f; for n in $(seq 20); do head -c 2M /dev/urandom >a/other$n; done");
     let is_cached_after_reading = |files: &str| {

@@ -3,18 +3,18 @@
 use ringmaster_harness::{files_below, until};
 use serde_json::json;
 
-use crate::program::Program;
-use crate::site::{REMOTE, Site};
+use crate::program::SyscallProcess;
+use crate::site::{MountFixture, REMOTE};
 
 /// Defines `data`, which fills two patches and part of a third.
-fn writer(site: &Site) -> Program {
+fn writer(site: &MountFixture) -> SyscallProcess {
     let program = site.program();
     program.run("import ctypes; M = 1 << 20; data = os.urandom(36 * M); libc = ctypes.CDLL(None)");
     program.run("punch = lambda f, at, length: libc.fallocate(f, 3, ctypes.c_long(at), ctypes.c_long(length))");
     program
 }
 
-async fn until_uploaded(site: &Site) {
+async fn until_uploaded(site: &MountFixture) {
     let stored = || -> u64 {
         let files = site.cluster.servers.iter().flat_map(|server| files_below(&server.data));
         files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
@@ -24,7 +24,7 @@ async fn until_uploaded(site: &Site) {
 
 #[tokio::test]
 async fn a_rewrite_is_uploaded_early_but_stays_invisible_until_it_is_closed() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = writer(&site);
     program.run("Path('a/f').write_text('old'); f = os.open('a/f', O_WRONLY | O_TRUNC); os.write(f, data)");
@@ -36,7 +36,7 @@ async fn a_rewrite_is_uploaded_early_but_stays_invisible_until_it_is_closed() {
 
 #[tokio::test]
 async fn changes_to_uploaded_bytes_match_a_local_file() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = writer(&site);
     for flags in ["O_TRUNC", "0"] {
@@ -60,7 +60,7 @@ async fn changes_to_uploaded_bytes_match_a_local_file() {
 
 #[tokio::test]
 async fn another_writers_patch_survives_an_early_upload() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = writer(&site);
     program.run("Path('a/f').write_text('....'); f = os.open('a/f', O_WRONLY); os.pwrite(f, data, 4)");
@@ -71,7 +71,7 @@ async fn another_writers_patch_survives_an_early_upload() {
 
 #[tokio::test]
 async fn an_early_upload_does_not_take_the_quota_that_another_commit_needs() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     site.post("/retention", json!({"path": REMOTE, "versions_keep": 0, "trash_ms": 0})).await;
     let program = writer(&site);

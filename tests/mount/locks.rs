@@ -2,11 +2,11 @@
 
 use rustix::process::Signal;
 
-use crate::program::Program;
-use crate::site::Site;
+use crate::program::SyscallProcess;
+use crate::site::MountFixture;
 
 /// One process per mount, each with the same file open as `f`.
-fn contenders(site: &Site) -> [Program; 2] {
+fn contenders(site: &MountFixture) -> [SyscallProcess; 2] {
     site.shell("printf old >a/f");
     ["a", "b"].map(|mount| {
         let program = site.program();
@@ -17,7 +17,7 @@ fn contenders(site: &Site) -> [Program; 2] {
 
 #[tokio::test]
 async fn a_lock_excludes_other_mounts_and_hands_over_the_data() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     for lock in ["fcntl.flock", "fcntl.lockf"] {
         let [a, b] = contenders(&site);
@@ -37,7 +37,7 @@ async fn a_lock_excludes_other_mounts_and_hands_over_the_data() {
 /// The kernel keeps the old size if an invalidation overtakes its request for the new one.
 #[tokio::test]
 async fn the_first_read_under_a_lock_reaches_the_new_end_of_the_file() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let programs = contenders(&site);
     for size in 3..80 {
@@ -49,7 +49,7 @@ async fn the_first_read_under_a_lock_reaches_the_new_end_of_the_file() {
 
 #[tokio::test]
 async fn byte_ranges_conflict_only_where_they_overlap() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let [a, b] = contenders(&site);
     a.run("fcntl.lockf(f, LOCK_EX, 30, 0); fcntl.lockf(f, LOCK_UN, 10, 10)");
@@ -63,7 +63,7 @@ async fn byte_ranges_conflict_only_where_they_overlap() {
 
 #[tokio::test]
 async fn a_signal_ends_the_wait_for_a_lock() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let [a, mut b] = contenders(&site);
     a.run("fcntl.flock(f, LOCK_EX)");
@@ -78,7 +78,7 @@ async fn a_signal_ends_the_wait_for_a_lock() {
 
 #[tokio::test]
 async fn writes_fail_after_the_lease_is_lost() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let [frozen, _b] = site.two_mounts().await;
     let [a, b] = contenders(&site);
     a.run("fcntl.flock(f, LOCK_EX); os.write(f, b'too late')");

@@ -10,9 +10,9 @@ use ringmaster_harness::{DEADLINE, until};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// A process that is killed when it is dropped.
-pub(crate) struct Running(pub(crate) Child);
+pub(crate) struct ChildGuard(pub(crate) Child);
 
-impl Running {
+impl ChildGuard {
     pub(crate) fn start(command: &mut Command) -> Self {
         Self(command.spawn().expect("the program starts"))
     }
@@ -31,7 +31,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     /// Does not wait: a process that is blocked on a broken mount exits only when the mount does.
     fn drop(&mut self) {
         drop(self.0.kill());
@@ -39,16 +39,16 @@ impl Drop for Running {
 }
 
 /// A process that makes system calls on request, and keeps its descriptors between them. See `program.py`.
-pub(crate) struct Program {
-    pub(crate) process: Running,
+pub(crate) struct SyscallProcess {
+    pub(crate) process: ChildGuard,
     outcomes: Receiver<String>,
 }
 
-impl Program {
+impl SyscallProcess {
     pub(crate) fn start(folder: &Path) -> Self {
         let mut command = Command::new("python3");
         command.args(["-c", include_str!("program.py")]).current_dir(folder);
-        let mut process = Running::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()));
+        let mut process = ChildGuard::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()));
         let output = BufReader::new(process.0.stdout.take().expect("a pipe"));
         let (sender, outcomes) = channel();
         std::thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));

@@ -1,10 +1,10 @@
 //! Visibility of changes between two mounts, and between a mount and the other APIs.
 
-use crate::site::{CACHE_LIFETIME, Site};
+use crate::site::{CACHE_LIFETIME, MountFixture};
 
 #[tokio::test]
 async fn a_mount_agrees_with_s3_webdav_and_the_http_api() {
-    let Some(site) = Site::start(&["curl"]).await else { return };
+    let Some(site) = MountFixture::start(&["curl"]).await else { return };
     let _mount = site.mount("a", &[]).await;
     let (key, s3_url) = (site.key("write").await.join(":"), site.cluster.s3_url(0));
     site.shell(&format!(
@@ -29,7 +29,7 @@ async fn a_mount_agrees_with_s3_webdav_and_the_http_api() {
 
 #[tokio::test]
 async fn an_open_sees_the_last_close_of_another_mount() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = site.program();
     program.check("Path('b/f').read_text()", "ENOENT");
@@ -46,7 +46,7 @@ async fn an_open_sees_the_last_close_of_another_mount() {
 
 #[tokio::test]
 async fn exclusive_creation_has_one_winner() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let wins = site.shell(
         "set -o noclobber
@@ -59,7 +59,7 @@ async fn exclusive_creation_has_one_winner() {
 
 #[tokio::test]
 async fn appends_from_two_mounts_are_all_kept() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = site.program();
     program.run("a, b = [os.open(f'{m}/log', O_CREAT | O_WRONLY | O_APPEND) for m in 'ab']");
@@ -77,7 +77,7 @@ async fn appends_from_two_mounts_are_all_kept() {
 
 #[tokio::test]
 async fn two_writers_of_one_page_keep_each_others_bytes() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = site.program();
     program.run("Path('a/f').write_text('........'); a, b = [os.open(f'{m}/f', O_RDWR) for m in 'ab']");
@@ -89,7 +89,7 @@ async fn two_writers_of_one_page_keep_each_others_bytes() {
 
 #[tokio::test]
 async fn a_replaced_or_deleted_file_is_stale_and_the_unsaved_data_is_kept() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let [a, _b] = site.two_mounts().await;
     let program = site.program();
     for (name, change) in [
@@ -112,7 +112,7 @@ async fn a_replaced_or_deleted_file_is_stale_and_the_unsaved_data_is_kept() {
 
 #[tokio::test]
 async fn deleting_the_current_version_through_s3_brings_back_the_previous_one() {
-    let Some(site) = Site::start(&["curl"]).await else { return };
+    let Some(site) = MountFixture::start(&["curl"]).await else { return };
     let _mount = site.mount("a", &[]).await;
     let key = site.post("/keys", serde_json::json!({"name": "s3", "permission": "write", "manage": true})).await;
     let (key, s3_url) = (["access_key", "secret_key"].map(|half| key[half].as_str().unwrap()), site.cluster.s3_url(0));
@@ -131,7 +131,7 @@ async fn deleting_the_current_version_through_s3_brings_back_the_previous_one() 
 
 #[tokio::test]
 async fn concurrent_opens_all_see_the_last_close_of_another_mount() {
-    let Some(site) = Site::start(&[]).await else { return };
+    let Some(site) = MountFixture::start(&[]).await else { return };
     let _mounts = site.two_mounts().await;
     let program = site.program();
     program.run(

@@ -8,14 +8,14 @@ use ringmaster_harness::{Cluster, Setup, this_release, until, write_secret};
 use ringmaster_testkit::skip::skip;
 use serde_json::{Value, json};
 
-use crate::program::{Program, Running};
+use crate::program::{ChildGuard, SyscallProcess};
 
 /// The mounted folder, which is also an S3 bucket.
 pub(crate) const REMOTE: &str = "/team";
 /// Entries and attributes may be cached for this long.
 pub(crate) const CACHE_LIFETIME: std::time::Duration = std::time::Duration::from_secs(1);
 
-pub(crate) struct Site {
+pub(crate) struct MountFixture {
     pub(crate) cluster: Cluster,
     /// The working directory of all programs. It contains the mount points.
     pub(crate) folder: PathBuf,
@@ -30,7 +30,7 @@ pub(crate) fn available(wanted: &str, probe: &str) -> bool {
     output.status.success()
 }
 
-impl Site {
+impl MountFixture {
     /// One directory node and two file servers, or `None` if FUSE or one of the programs is missing.
     pub(crate) async fn start(programs: &[&str]) -> Option<Self> {
         Self::set_up(Setup::new(1, 2), programs).await
@@ -53,7 +53,7 @@ impl Site {
 
     /// A request of the admin that must succeed.
     pub(crate) async fn post(&self, call: &str, body: Value) -> Value {
-        let (status, response) = self.cluster.insist(&self.cluster.admin, 0, call, &body).await;
+        let (status, response) = self.cluster.post_with_retry(&self.cluster.admin, 0, call, &body).await;
         assert!((200..300).contains(&status), "{call}: {status} {response}");
         response
     }
@@ -97,17 +97,17 @@ impl Site {
         stdout.trim().to_owned()
     }
 
-    pub(crate) fn program(&self) -> Program {
-        Program::start(&self.folder)
+    pub(crate) fn program(&self) -> SyscallProcess {
+        SyscallProcess::start(&self.folder)
     }
 
     /// Mounts at `a` and `b`.
-    pub(crate) async fn two_mounts(&self) -> [Mount; 2] {
+    pub(crate) async fn two_mounts(&self) -> [MountProcess; 2] {
         [self.mount("a", &[]).await, self.mount("b", &[]).await]
     }
 
     /// Mounts at `name`, with the cache in `NAME.cache`.
-    pub(crate) async fn mount(&self, name: &str, options: &[&str]) -> Mount {
+    pub(crate) async fn mount(&self, name: &str, options: &[&str]) -> MountProcess {
         let point = MountPoint(self.folder.join(name));
         // The directory exists already if it was mounted before.
         drop(fs::create_dir(&point.0));
@@ -115,7 +115,7 @@ impl Site {
         let mut command = self.command(this_release());
         command.args(["mount", REMOTE, name, "--cache-dir", &format!("{name}.cache")]).args(options);
         command.stdout(Stdio::null()).stderr(File::create(&log).expect("a log"));
-        let mut mount = Mount { process: Running::start(&mut command), point, log };
+        let mut mount = MountProcess { process: ChildGuard::start(&mut command), point, log };
         until("the file system is mounted", async || {
             assert_eq!(mount.process.status(), None, "the mount has exited");
             let is_fuse = |found: rustix::fs::StatFs| found.f_type == FUSE_SUPER_MAGIC;
@@ -151,19 +151,19 @@ impl Drop for MountPoint {
 }
 
 /// A `ringmaster mount` process. Dropping it kills the process, which fails all blocked calls, and then unmounts.
-pub(crate) struct Mount {
-    pub(crate) process: Running,
+pub(crate) struct MountProcess {
+    pub(crate) process: ChildGuard,
     pub(crate) point: MountPoint,
     log: PathBuf,
 }
 
-impl Mount {
+impl MountProcess {
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 }
 
-impl Drop for Mount {
+impl Drop for MountProcess {
     #[allow(clippy::print_stderr, reason = "the log explains the failure")]
     fn drop(&mut self) {
         if std::thread::panicking() {

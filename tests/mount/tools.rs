@@ -1,10 +1,10 @@
 //! Ordinary programs write through one mount, and a second mount with an empty cache verifies the result.
 
-use crate::site::Site;
+use crate::site::MountFixture;
 
 #[tokio::test]
 async fn git_clones_collects_garbage_and_passes_fsck() {
-    let Some(site) = Site::start(&["git"]).await else { return };
+    let Some(site) = MountFixture::start(&["git"]).await else { return };
     let _mounts = site.two_mounts().await;
     let commits = site.shell(
         r#"git config --global user.name Test; git config --global user.email test@example.com
@@ -23,7 +23,7 @@ async fn git_clones_collects_garbage_and_passes_fsck() {
 
 #[tokio::test]
 async fn tar_and_rsync_preserve_content_and_attributes() {
-    let Some(site) = Site::start(&["tar", "rsync"]).await else { return };
+    let Some(site) = MountFixture::start(&["tar", "rsync"]).await else { return };
     let _mounts = site.two_mounts().await;
     let differences = site.shell(
         r#"mkdir -p tree/{empty,deep/er}; cp -r "$REPOSITORY/src/testkit" tree
@@ -47,7 +47,7 @@ async fn tar_and_rsync_preserve_content_and_attributes() {
 
 #[tokio::test]
 async fn a_c_program_compiles_and_runs() {
-    let Some(site) = Site::start(&["cc"]).await else { return };
+    let Some(site) = MountFixture::start(&["cc"]).await else { return };
     let _mounts = site.two_mounts().await;
     let output = site.shell(
         r#"cd a
@@ -61,7 +61,7 @@ async fn a_c_program_compiles_and_runs() {
 
 #[tokio::test]
 async fn sqlite_is_written_from_two_mounts() {
-    let Some(site) = Site::start(&["sqlite3"]).await else { return };
+    let Some(site) = MountFixture::start(&["sqlite3"]).await else { return };
     let _mounts = site.two_mounts().await;
     let output = site.shell(
         r#"sqlite3 a/db 'PRAGMA journal_mode=DELETE; CREATE TABLE t(n UNIQUE, data)'
@@ -80,7 +80,7 @@ async fn sqlite_is_written_from_two_mounts() {
 
 #[tokio::test]
 async fn fio_verifies_sequential_random_and_mapped_writes() {
-    let Some(site) = Site::start(&["fio"]).await else { return };
+    let Some(site) = MountFixture::start(&["fio"]).await else { return };
     let _mounts = site.two_mounts().await;
     site.shell(
         r#"jobs=(--verify=crc32c --verify_fatal=1 --end_fsync=1

@@ -41,16 +41,16 @@ impl Machine {
     }
 }
 
-struct Drive {
+struct ServeCluster {
     machines: Vec<Machine>,
     http: reqwest::Client,
     token: String,
     _home: tempfile::TempDir,
 }
 
-impl Drive {
+impl ServeCluster {
     /// Starts the first machine, writes the files, and prepares two more machines.
-    async fn found() -> Self {
+    async fn bootstrap() -> Self {
         let home = tempfile::tempdir().unwrap();
         let machine = |number: u8| {
             let ports = ServeProcess::ports();
@@ -131,7 +131,8 @@ impl Drive {
             .count()
     }
 
-    /// Kills the newcomer once its folder exists, once the directory lists it, once the ring has it, and once it has joined.
+    /// Kills the newcomer once its folder exists, once the directory lists it, once the ring has it, and once it has
+    /// joined.
     async fn join_with_interruptions(&mut self, newcomer: usize) {
         self.machines[newcomer].spawn();
         until("the folder is set up", async || self.machines[newcomer].folder.join("directory.toml").exists()).await;
@@ -164,7 +165,7 @@ impl Drive {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_stay_readable_and_the_status_is_true_at_every_step() {
-    let mut drive = Drive::found().await;
+    let mut drive = ServeCluster::bootstrap().await;
     drive.wait_tolerates(0, 0).await;
 
     drive.join_with_interruptions(1).await;
@@ -187,8 +188,8 @@ async fn files_stay_readable_and_the_status_is_true_at_every_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_admins_value_stays_and_a_learner_succeeds_the_only_voter() {
-    let mut drive = Drive::found().await;
+async fn explicit_copies_setting_is_kept_and_a_learner_replaces_the_only_voter() {
+    let mut drive = ServeCluster::bootstrap().await;
     drive.call(0, Method::POST, "/admin/policy", json!({"copies": 1})).await;
     drive.machines[1].start();
     until("the status names the command", async || {

@@ -22,7 +22,7 @@ async fn start(variable: &'static str, domains: &[&str]) -> Cluster {
     cluster.open().await;
     for size in SIZES {
         let call = format!("/write?path=/{size}");
-        assert_eq!(cluster.insist_put(&cluster.admin, 0, &call, &noise(1, size)).await.0, 201);
+        assert_eq!(cluster.put_with_retry(&cluster.admin, 0, &call, &noise(1, size)).await.0, 201);
     }
     cluster
 }
@@ -46,14 +46,14 @@ async fn absence_then_failure(variable: &'static str, is_safe_mode: bool) {
     }
     stop(&mut cluster, [0, 1]).await;
     if is_safe_mode {
-        assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/safe-mode", &json!({"on": true})).await.0, 200);
+        assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/safe-mode", &json!({"on": true})).await.0, 200);
     }
     cluster.servers[2..].iter_mut().for_each(|server| server.start());
     for size in SIZES {
         let is_read = async || cluster.read(&cluster.admin, 0, &format!("/{size}")).await == Ok(noise(1, size));
         until("the file is read from the servers that returned", is_read).await;
     }
-    cluster.wait_whole(&cluster.admin, 2).await;
+    cluster.wait_fully_replicated(&cluster.admin, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,13 +67,13 @@ async fn a_zone_that_returns_serves_the_last_copies_in_safe_mode() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drain_says_what_blocks_it_and_what_it_gives_up() {
+async fn drain_reports_blockers_and_reduced_protection() {
     let cluster = start("RINGMASTER__SERVER__MACHINE", &["a", "a", "b"]).await;
     let drain = json!({"server_id": cluster.ring_row(2).await["server_id"]});
-    let (status, server) = cluster.insist(&cluster.admin, 0, "/admin/drain", &drain).await;
+    let (status, server) = cluster.post_with_retry(&cluster.admin, 0, "/admin/drain", &drain).await;
     assert!(status == 200 && server["held_up"].to_string().contains("min_copies is 2"), "{server}");
 
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &json!({"min_copies": 1})).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/policy", &json!({"min_copies": 1})).await.0, 200);
     until("the server is drained", async || cluster.ring_row(2).await["drained"] == true).await;
     let warnings = cluster.get(0, "/ring").await.1["warnings"].to_string();
     assert!(warnings.contains("all copies of a file can be lost with one machine"), "{warnings}");

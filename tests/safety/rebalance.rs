@@ -9,7 +9,7 @@ use ringmaster_harness::{Cluster, Setup, noise, this_release, until};
 const FILES: u64 = 20;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_can_rebalance_sole_copies_and_is_told_the_risk() {
+async fn rebalancing_sole_copies_works_and_warns_of_the_risk() {
     let setup = Setup::new(1, 2).without_file_cache().with("RINGMASTER__REPLICATION__INTERVAL", "500ms");
     let mut cluster = Cluster::prepare(&setup);
     cluster.nodes[0].start();
@@ -17,10 +17,10 @@ async fn an_operator_can_rebalance_sole_copies_and_is_told_the_risk() {
     cluster.wait_ready().await;
     cluster.admin = cluster.user("admin").await;
     cluster.wait_for_servers(1).await;
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &json!({"copies": 1})).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/policy", &json!({"copies": 1})).await.0, 200);
     for seed in 0..FILES {
         let call = format!("/write?path=/{seed}");
-        assert_eq!(cluster.insist_put(&cluster.admin, 0, &call, &noise(seed, 1000)).await.0, 201);
+        assert_eq!(cluster.put_with_retry(&cluster.admin, 0, &call, &noise(seed, 1000)).await.0, 201);
     }
     cluster.servers[1].start();
     cluster.wait_for_servers(2).await;
@@ -31,8 +31,11 @@ async fn an_operator_can_rebalance_sole_copies_and_is_told_the_risk() {
         let mut command = Command::new(this_release());
         command.args(["--url", cluster.url(0), "ring", "rebalance"]).env("RINGMASTER_TOKEN", &cluster.admin.token);
         let output = command.env("HOME", cluster.dir.path()).output().expect("it runs");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && said.contains("rebalance started") && said.contains("copies=2"), "{said}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.success() && printed.contains("rebalance started") && printed.contains("copies=2"),
+            "{printed}"
+        );
         until("the walk ends", async || {
             let (_, status) = cluster.get(0, "/replication").await;
             status["sweeps"].as_array().is_some_and(|sweeps| sweeps.iter().all(|sweep| sweep["state"] == "resting"))

@@ -1,7 +1,7 @@
 //! Checks the rules of the source tree that neither Cargo nor clippy can. It only reads text, so it builds in seconds.
 //!
-//! `rules` has the rules. `examples` gives each of them a violation to find, so that a rule cannot stop working unnoticed.
-//! `gate` checks which tests `scripts/test` selects.
+//! `rules` has the rules. `examples` gives each of them a violation to find, so that a rule cannot stop working
+//! unnoticed. `gate` checks which tests `scripts/test` selects.
 
 mod examples;
 mod gate;
@@ -36,47 +36,47 @@ fn manifests() -> Vec<(String, String)> {
 }
 
 #[track_caller]
-fn none(problems: &[String]) {
+fn assert_no_problems(problems: &[String]) {
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
 #[test]
 fn crates_depend_only_on_lower_layers() {
-    none(&manifests().iter().flat_map(|(name, text)| rules::layers(name, text)).collect::<Vec<_>>());
+    assert_no_problems(&manifests().iter().flat_map(|(name, text)| rules::layers(name, text)).collect::<Vec<_>>());
 }
 
 #[test]
 fn confined_libraries_stay_in_their_crates() {
-    none(&manifests().iter().flat_map(|(name, text)| rules::confined(name, text)).collect::<Vec<_>>());
+    assert_no_problems(&manifests().iter().flat_map(|(name, text)| rules::confined(name, text)).collect::<Vec<_>>());
 }
 
 #[test]
 fn modules_have_no_cycle() {
-    none(&rules::cycles(&sources()));
+    assert_no_problems(&rules::cycles(&sources()));
 }
 
 #[test]
 fn apis_call_only_the_service() {
-    none(&rules::api_calls_the_service(&sources()));
+    assert_no_problems(&rules::api_calls_the_service(&sources()));
 }
 
 #[test]
 fn the_state_machine_is_synchronous_and_does_no_io() {
-    none(&rules::pure_state_machine(&sources()));
+    assert_no_problems(&rules::pure_state_machine(&sources()));
 }
 
 #[test]
 fn files_are_short_and_modules_have_specific_names() {
-    none(&rules::sizes_and_names(&sources()));
+    assert_no_problems(&rules::sizes_and_names(&sources()));
 }
 
 #[test]
 fn every_crate_and_folder_has_a_description() {
-    none(&rules::descriptions(&sources()));
+    assert_no_problems(&rules::descriptions(&sources()));
 }
 
 #[test]
-fn no_file_names_a_path_of_one_machine() {
+fn no_file_contains_machine_specific_paths() {
     let listed = Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output();
     let names: Vec<String> = match listed.ok().filter(|output| output.status.success()) {
         Some(listed) => String::from_utf8_lossy(&listed.stdout).split_terminator('\0').map(str::to_owned).collect(),
@@ -90,5 +90,5 @@ fn no_file_names_a_path_of_one_machine() {
     assert!(names.len() > 100, "the files were not found");
     // Binary files cannot be read as text, nor can files whose deletion is not yet committed.
     let check = |name: &String| Some(rules::machine_paths(name, &fs::read_to_string(root().join(name)).ok()?));
-    none(&names.iter().filter_map(check).flatten().collect::<Vec<_>>());
+    assert_no_problems(&names.iter().filter_map(check).flatten().collect::<Vec<_>>());
 }

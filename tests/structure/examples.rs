@@ -126,7 +126,7 @@ fn finds_long_files_and_vague_names() {
 }
 
 #[test]
-fn finds_paths_of_one_machine() {
+fn finds_machine_specific_paths() {
     for folder in rules::machine_folders() {
         finds(&rules::machine_paths("scripts/x", &format!("a\ncd {folder}main")), "scripts/x:2: ");
     }

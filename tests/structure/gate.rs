@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use crate::{none, root, source};
+use crate::{assert_no_problems, root, source};
 
 const NEXTEST: &str = ".config/nextest.toml";
 const FEATURES: &str = "tests/structure/features.txt";
@@ -49,7 +49,8 @@ fn defines_test(text: &str, name: &str) -> bool {
     is_function || arguments.any(|argument| argument.trim() == name)
 }
 
-/// Each `test(…)` in nextest filters, with the `binary(…)` that precedes it. Any form but the two exact ones is an error.
+/// Each `test(…)` in nextest filters, with the `binary(…)` that precedes it. Any form but the two exact ones is an
+/// error.
 fn selectors(filters: &str) -> Result<Vec<TestSelector<'_>>, String> {
     let (mut binary, mut found) = ("", Vec::new());
     for word in filters.lines().filter(|line| !line.starts_with('#')).flat_map(str::split_whitespace) {
@@ -120,7 +121,7 @@ fn section<'a>(text: &'a str, name: &str) -> &'a str {
 
 #[test]
 fn nextest_filters_name_existing_tests_exactly() {
-    none(&missing_tests(&selectors(&read(NEXTEST)).expect(NEXTEST)));
+    assert_no_problems(&missing_tests(&selectors(&read(NEXTEST)).expect(NEXTEST)));
 }
 
 #[test]
@@ -136,7 +137,7 @@ fn every_feature_in_the_manual_has_a_process_test_in_the_gate() {
         let found = feature_problems(&read(page), section(&features, page), &gate);
         problems.extend(found.iter().map(|problem| format!("{page}: {problem}")));
     }
-    none(&problems);
+    assert_no_problems(&problems);
 }
 
 #[test]

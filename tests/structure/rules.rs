@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::source::{SourceFile, Used};
+use crate::source::{PathUse, SourceFile};
 
-/// The layers of `docs/develop/architecture.md`, lowest first. Cargo rejects cycles, but not a client that depends on a server.
+/// The layers of `docs/develop/architecture.md`, lowest first. Cargo rejects cycles, but not a client that depends on a
+/// server.
 const LAYERS: &[&[&str]] = &[
     &["types", "telemetry"],
     &["platform", "domain"],
@@ -24,7 +25,7 @@ const TEST_SUPPORT: &[&str] = &["testkit", "harness", "history", "simulation"];
 
 /// A dependency, the crates that may have it, and why no other may.
 const CONFINED: &[(&str, &[&str], &str)] = &[
-    ("openraft", &["consensus"], "its API is unstable: use consensus::Handle"),
+    ("openraft", &["consensus"], "its API is unstable: use ConsensusHandle"),
     (
         "rocksdb",
         &["rocks", "legacy", "consensus", "fileserver"],
@@ -152,7 +153,7 @@ fn product<'a>(files: &'a [SourceFile], crates: &'a [&str]) -> impl Iterator<Ite
 }
 
 /// The paths in `file` that lead into one of the named items of another crate.
-fn uses_of(file: &SourceFile, other: &str, items: &[&str]) -> Vec<Used> {
+fn uses_of(file: &SourceFile, other: &str, items: &[&str]) -> Vec<PathUse> {
     let mut used = file.paths_into(other);
     used.retain(|used| used.path.get(1).is_some_and(|item| items.contains(&item.as_str())));
     used
@@ -161,7 +162,7 @@ fn uses_of(file: &SourceFile, other: &str, items: &[&str]) -> Vec<Used> {
 pub(crate) fn api_calls_the_service(files: &[SourceFile]) -> Vec<String> {
     let mut problems = Vec::new();
     for file in product(files, &["api"]) {
-        for Used { path, line } in BELOW_THE_SERVICE.iter().flat_map(|(other, items)| uses_of(file, other, items)) {
+        for PathUse { path, line } in BELOW_THE_SERVICE.iter().flat_map(|(other, items)| uses_of(file, other, items)) {
             problems.push(format!(
                 "{}:{line}: `{}`: call directory::service, or add to it",
                 file.name,

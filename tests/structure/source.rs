@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Token {
     Word(String),
-    Mark(char),
+    Punctuation(char),
 }
 
 pub(crate) struct SourceFile {
@@ -19,11 +19,11 @@ pub(crate) struct SourceFile {
     pub(crate) has_description: bool,
     pub(crate) tokens: Vec<Token>,
     /// The line of each token, from 1.
-    at_line: Vec<usize>,
+    token_lines: Vec<usize>,
 }
 
 /// A Rust path that occurs in a file, with its line.
-pub(crate) struct Used {
+pub(crate) struct PathUse {
     pub(crate) path: Vec<String>,
     pub(crate) line: usize,
 }
@@ -53,14 +53,14 @@ impl SourceFile {
         if module.last().is_some_and(|last| last == "mod" || last == "lib") {
             module.pop();
         }
-        let (tokens, at_line) = without_inline_tests(tokens(text)).into_iter().unzip();
+        let (tokens, token_lines) = without_inline_tests(tokens(text)).into_iter().unzip();
         Self {
             name: name.to_owned(),
             module,
             lines: text.lines().count(),
             has_description: text.starts_with("//! "),
             tokens,
-            at_line,
+            token_lines,
         }
     }
 
@@ -71,24 +71,24 @@ impl SourceFile {
 
     /// The lines that contain `word` as a token.
     pub(crate) fn lines_with(&self, word: &str) -> Vec<usize> {
-        let found = self.tokens.iter().zip(&self.at_line).filter(|(token, _)| token.is(word));
+        let found = self.tokens.iter().zip(&self.token_lines).filter(|(token, _)| token.is(word));
         found.map(|(_, line)| *line).collect()
     }
 
     /// The inline modules, by name and line.
     pub(crate) fn inline_modules(&self) -> Vec<(&str, usize)> {
-        let pairs = self.tokens.windows(2).zip(&self.at_line);
+        let pairs = self.tokens.windows(2).zip(&self.token_lines);
         let modules = pairs.filter(|(pair, _)| pair[0].is("mod"));
         modules
             .filter_map(|(pair, line)| match &pair[1] {
                 Token::Word(name) => Some((name.as_str(), *line)),
-                Token::Mark(_) => None,
+                Token::Punctuation(_) => None,
             })
             .collect()
     }
 
     /// The file's paths into its own crate, in the form of `module`.
-    pub(crate) fn paths(&self) -> Vec<Used> {
+    pub(crate) fn paths(&self) -> Vec<PathUse> {
         self.paths_from(|word| match word {
             "crate" => Some(self.module.iter().take(1).cloned().collect()),
             "super" => Some(self.module[..self.module.len().saturating_sub(1)].to_vec()),
@@ -98,11 +98,11 @@ impl SourceFile {
     }
 
     /// The file's paths that start with the crate `name`.
-    pub(crate) fn paths_into(&self, name: &str) -> Vec<Used> {
+    pub(crate) fn paths_into(&self, name: &str) -> Vec<PathUse> {
         self.paths_from(|word| (word == name).then(|| vec![name.to_owned()]))
     }
 
-    fn paths_from(&self, start_of: impl Fn(&str) -> Option<Vec<String>>) -> Vec<Used> {
+    fn paths_from(&self, start_of: impl Fn(&str) -> Option<Vec<String>>) -> Vec<PathUse> {
         let mut found = Vec::new();
         let mut at = 0;
         while at < self.tokens.len() {
@@ -125,12 +125,13 @@ impl SourceFile {
     }
 
     fn separator(&self, at: usize) -> bool {
-        self.tokens.get(at) == Some(&Token::Mark(':')) && self.tokens.get(at + 1) == Some(&Token::Mark(':'))
+        self.tokens.get(at) == Some(&Token::Punctuation(':'))
+            && self.tokens.get(at + 1) == Some(&Token::Punctuation(':'))
     }
 
     /// Parses the path or `use` tree that continues `prefix`. `at` starts at the `::` and ends after the tree.
-    fn tree(&self, at: &mut usize, mut prefix: Vec<String>, found: &mut Vec<Used>) {
-        let line = self.at_line[at.saturating_sub(1)];
+    fn tree(&self, at: &mut usize, mut prefix: Vec<String>, found: &mut Vec<PathUse>) {
+        let line = self.token_lines[at.saturating_sub(1)];
         while self.separator(*at) {
             *at += 2;
             match self.tokens.get(*at) {
@@ -141,9 +142,9 @@ impl SourceFile {
                         _ => prefix.push(word.clone()),
                     }
                 }
-                Some(Token::Mark('{')) => {
+                Some(Token::Punctuation('{')) => {
                     *at += 1;
-                    while !matches!(self.tokens.get(*at), None | Some(Token::Mark('}'))) {
+                    while !matches!(self.tokens.get(*at), None | Some(Token::Punctuation('}'))) {
                         match &self.tokens[*at] {
                             Token::Word(word) => {
                                 let mut branch = prefix.clone();
@@ -153,7 +154,7 @@ impl SourceFile {
                                 *at += 1;
                                 self.tree(at, branch, found);
                             }
-                            Token::Mark(_) => *at += 1,
+                            Token::Punctuation(_) => *at += 1,
                         }
                     }
                     *at += 1;
@@ -162,7 +163,7 @@ impl SourceFile {
                 _ => break,
             }
         }
-        found.push(Used { path: prefix, line });
+        found.push(PathUse { path: prefix, line });
     }
 }
 
@@ -176,14 +177,14 @@ impl Token {
 fn without_inline_tests(placed: Vec<(Token, usize)>) -> Vec<(Token, usize)> {
     let tokens: Vec<Token> = placed.iter().map(|(token, _)| token.clone()).collect();
     let marker: Vec<Token> = self::tokens("#[cfg(test)]").into_iter().map(|(token, _)| token).collect();
-    let mut kept = Vec::with_capacity(tokens.len());
+    let mut retained = Vec::with_capacity(tokens.len());
     let mut at = 0;
     while at < tokens.len() {
         let is_module = tokens[at..].starts_with(&marker)
             && tokens.get(at + marker.len()) == Some(&Token::Word("mod".into()))
-            && tokens.get(at + marker.len() + 2) == Some(&Token::Mark('{'));
+            && tokens.get(at + marker.len() + 2) == Some(&Token::Punctuation('{'));
         if !is_module {
-            kept.push(placed[at].clone());
+            retained.push(placed[at].clone());
             at += 1;
             continue;
         }
@@ -191,14 +192,14 @@ fn without_inline_tests(placed: Vec<(Token, usize)>) -> Vec<(Token, usize)> {
         let mut depth = 1;
         while depth > 0 && at < tokens.len() {
             match tokens[at] {
-                Token::Mark('{') => depth += 1,
-                Token::Mark('}') => depth -= 1,
+                Token::Punctuation('{') => depth += 1,
+                Token::Punctuation('}') => depth -= 1,
                 _ => {}
             }
             at += 1;
         }
     }
-    kept
+    retained
 }
 
 /// The tokens, each with its line.
@@ -229,7 +230,7 @@ fn tokens(text: &str) -> Vec<(Token, usize)> {
             }
             [first, ..] => {
                 if !first.is_whitespace() {
-                    tokens.push((Token::Mark(*first), line));
+                    tokens.push((Token::Punctuation(*first), line));
                 }
                 1
             }

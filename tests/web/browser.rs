@@ -14,17 +14,17 @@ use ringmaster_testkit::packages::from_npm;
 use ringmaster_testkit::skip::skip;
 
 /// Longer than the slowest script takes on a busy machine.
-const LIMIT: Duration = Duration::from_secs(900);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(900);
 /// Marks an output line of a script as a request.
-const ASKS: &str = "ask ";
+const REQUEST_PREFIX: &str = "ask ";
 
-pub(crate) struct Script {
+pub(crate) struct BrowserScript {
     path: PathBuf,
     browser: PathBuf,
     modules: PathBuf,
 }
 
-impl Script {
+impl BrowserScript {
     /// Finds a script and its dependencies. Skips the test and returns `None` if one is missing.
     pub(crate) fn find(name: &str) -> Option<Self> {
         let path = std::env::var_os("PATH").unwrap_or_default();
@@ -45,11 +45,11 @@ impl Script {
     }
 
     /// Runs the script to completion and passes its requests to `handler`.
-    pub(crate) async fn run(self, mut cluster: Cluster, ask: impl AsyncFn(&mut Cluster, &str, &[&str]) -> String) {
+    pub(crate) async fn run(self, mut cluster: Cluster, handler: impl AsyncFn(&mut Cluster, &str, &[&str]) -> String) {
         let pictures = build_folder().join("pictures");
         fs::create_dir_all(&pictures).expect("a folder for pictures");
         let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
-        let given = json!({
+        let config = json!({
             "urls": urls,
             "s3": cluster.s3_url(0),
             "setup_code": cluster.setup_code(),
@@ -58,10 +58,10 @@ impl Script {
             "pictures": pictures,
             "folder": cluster.dir.path().join("browser"),
         });
-        let mut child = Child(
+        let mut child = ChildGuard(
             Command::new("node")
                 .arg(&self.path)
-                .arg(given.to_string())
+                .arg(config.to_string())
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .spawn()
@@ -69,35 +69,35 @@ impl Script {
         );
         let mut input = child.0.stdin.take().expect("it was asked for");
         let lines = BufReader::new(child.0.stdout.take().expect("it was asked for")).lines();
-        let (told, mut heard) = tokio::sync::mpsc::channel(1);
+        let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
         tokio::task::spawn_blocking(move || {
             for line in lines.map_while(Result::ok) {
-                if told.blocking_send(line).is_err() {
+                if sender.blocking_send(line).is_err() {
                     return;
                 }
             }
         });
         let conversation = async {
-            while let Some(line) = heard.recv().await {
-                let Some(asked) = line.strip_prefix(ASKS) else {
+            while let Some(line) = receiver.recv().await {
+                let Some(request) = line.strip_prefix(REQUEST_PREFIX) else {
                     println!("{line}");
                     continue;
                 };
-                let words: Vec<&str> = asked.split(' ').collect();
-                let answer = ask(&mut cluster, words[0], &words[1..]).await;
-                writeln!(input, "{answer}").expect("the script listens");
+                let words: Vec<&str> = request.split(' ').collect();
+                let response = handler(&mut cluster, words[0], &words[1..]).await;
+                writeln!(input, "{response}").expect("the script listens");
             }
         };
-        tokio::time::timeout(LIMIT, conversation).await.expect("the script ends in time");
-        let ended = child.0.wait().expect("its status is known");
-        assert!(ended.success(), "the script failed: its reason stands above");
+        tokio::time::timeout(SCRIPT_TIMEOUT, conversation).await.expect("the script ends in time");
+        let status = child.0.wait().expect("its status is known");
+        assert!(status.success(), "the script failed: its reason stands above");
     }
 }
 
 /// Kills the script on drop, so that no browser outlives its test.
-struct Child(std::process::Child);
+struct ChildGuard(std::process::Child);
 
-impl Drop for Child {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();

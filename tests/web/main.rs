@@ -7,36 +7,36 @@ mod browser;
 
 use std::time::Duration;
 
-use browser::Script;
+use browser::BrowserScript;
 use ringmaster_harness::{Cluster, Setup, until};
 
 /// A user creates the first account and performs the common file operations.
 #[tokio::test(flavor = "multi_thread")]
-async fn files_come_and_go() {
-    let Some(script) = Script::find("files.mjs") else { return };
+async fn basic_file_operations_work() {
+    let Some(script) = BrowserScript::find("files.mjs") else { return };
     let cluster = without_accounts(3, 3).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// The grid loads only the thumbnails in view, and a search of subfolders stays bounded.
 #[tokio::test(flavor = "multi_thread")]
 async fn photos_are_browsed_and_searched() {
-    let Some(script) = Script::find("browse.mjs") else { return };
+    let Some(script) = BrowserScript::find("browse.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// The listing follows the change feed, and works without it.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_listing_updates_by_itself() {
-    let Some(script) = Script::find("live.mjs") else { return };
+    let Some(script) = BrowserScript::find("live.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn disks_are_grouped_by_machine() {
-    let Some(script) = Script::find("disks.mjs") else { return };
+    let Some(script) = BrowserScript::find("disks.mjs") else { return };
     let mut cluster = Cluster::prepare(&fast_detection(1, 2));
     let machines = [("tower", &["disk-red", "disk-green", "disk-blue"][..]), ("mini", &["disk-only"])];
     for (server, (machine, disks)) in cluster.servers.iter_mut().zip(machines) {
@@ -48,21 +48,22 @@ async fn disks_are_grouped_by_machine() {
     }
     cluster.start_all();
     cluster.wait_ready().await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// During a large transfer the leader dies, and then the node that served the page.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_outlives_its_nodes() {
-    let Some(script) = Script::find("deaths.mjs") else { return };
+async fn page_survives_node_failures() {
+    let Some(script) = BrowserScript::find("deaths.mjs") else { return };
     let cluster = without_accounts(5, 3).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
-/// Each node has a host and a certificate of the cluster's own CA, as with `serve --at`, and the browser checks certificates.
+/// Each node has a host and a certificate of the cluster's own CA, as with `serve --at`, and the browser checks
+/// certificates.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_fails_over_with_certificates_that_the_user_accepts() {
-    let Some(script) = Script::find("certificates.mjs") else { return };
+    let Some(script) = BrowserScript::find("certificates.mjs") else { return };
     let mut cluster = Cluster::prepare(&Setup::new(3, 1).with("RINGMASTER__HTTP__PUBLIC_URL", "https://files.example"));
     let dir = cluster.dir.path().to_owned();
     let mut moves = Vec::new();
@@ -87,71 +88,72 @@ async fn the_page_fails_over_with_certificates_that_the_user_accepts() {
     cluster.http = client.timeout(ringmaster_harness::DEADLINE).build().expect("a client");
     cluster.start_all();
     cluster.wait_ready().await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// A file server dies and comes back, and the ring shows it.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_ring_shows_what_happens() {
-    let Some(script) = Script::find("ring.mjs") else { return };
+async fn ring_view_shows_server_failure_and_return() {
+    let Some(script) = BrowserScript::find("ring.mjs") else { return };
     let cluster = start(fast_detection(3, 4).with_short_grace_periods()).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// Checks every page for accessibility in light and dark, wide and narrow layouts, and saves screenshots for review.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_page_can_be_used_by_everybody() {
-    let Some(script) = Script::find("looks.mjs") else { return };
+async fn every_page_is_accessible() {
+    let Some(script) = BrowserScript::find("looks.mjs") else { return };
     let cluster = without_accounts(3, 4).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// A guest opens a password-protected link, and a share from an unknown user awaits acceptance.
 #[tokio::test(flavor = "multi_thread")]
-async fn guests_and_strangers_are_asked_first() {
-    let Some(script) = Script::find("guests.mjs") else { return };
+async fn links_ask_for_passwords_and_shares_await_acceptance() {
+    let Some(script) = BrowserScript::find("guests.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// Markdown is rendered safely, text is edited without losing anything, and large selections are downloaded.
 #[tokio::test(flavor = "multi_thread")]
 async fn text_is_viewed_and_edited() {
-    let Some(script) = Script::find("edit.mjs") else { return };
+    let Some(script) = BrowserScript::find("edit.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// The public pages of links, the share dialog's list of links, and the badges.
 #[tokio::test(flavor = "multi_thread")]
 async fn links_have_public_pages_and_show_where_they_were_made() {
-    let Some(script) = Script::find("links.mjs") else { return };
+    let Some(script) = BrowserScript::find("links.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// Bucket settings are edited in the details, and public buckets are marked.
 #[tokio::test(flavor = "multi_thread")]
 async fn bucket_settings_are_shown_and_changed() {
-    let Some(script) = Script::find("buckets.mjs") else { return };
+    let Some(script) = BrowserScript::find("buckets.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
-/// Objects with a public ACL are marked. The page also has the dry run, attached names, and the admin's controls for buckets.
+/// Objects with a public ACL are marked. The page also has the dry run, attached names, and the admin's controls for
+/// buckets.
 #[tokio::test(flavor = "multi_thread")]
 async fn bucket_access_is_marked_and_administered() {
-    let Some(script) = Script::find("bucket_access.mjs") else { return };
+    let Some(script) = BrowserScript::find("bucket_access.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 /// An OpenID Connect login whose username belongs to an existing local account.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_logs_in_by_the_issuer() {
-    let Some(script) = Script::find("issuer.mjs") else { return };
-    let issuer = ringmaster_harness::identity_provider::Issuer::start();
-    issuer.lets_in("1", "ann", serde_json::json!({}));
+async fn logs_in_through_an_identity_provider() {
+    let Some(script) = BrowserScript::find("issuer.mjs") else { return };
+    let issuer = ringmaster_harness::identity_provider::MockIdentityProvider::start();
+    issuer.set_user("1", "ann", serde_json::json!({}));
     let setup = issuer.environment().into_iter().fold(Setup::new(3, 0), |setup, (key, value)| setup.with(key, value));
     let mut cluster = Cluster::prepare(&setup);
     cluster.start_all();
@@ -159,10 +161,10 @@ async fn one_logs_in_by_the_issuer() {
     script
         .run(cluster, async |cluster, what, values| {
             if what == "lets-in" {
-                issuer.lets_in(values[0], values[1], serde_json::json!({}));
+                issuer.set_user(values[0], values[1], serde_json::json!({}));
                 return "done".to_owned();
             }
-            ask(cluster, what, values).await
+            handle_request(cluster, what, values).await
         })
         .await;
 }
@@ -170,17 +172,17 @@ async fn one_logs_in_by_the_issuer() {
 /// One login for all tabs, error messages, the audit log and the key dialog.
 #[tokio::test(flavor = "multi_thread")]
 async fn tabs_share_one_login() {
-    let Some(script) = Script::find("account.mjs") else { return };
+    let Some(script) = BrowserScript::find("account.mjs") else { return };
     let cluster = without_accounts(1, 1).await;
-    script.run(cluster, ask).await;
+    script.run(cluster, handle_request).await;
 }
 
 #[test]
-fn the_page_says_the_same_in_each_language() {
+fn translations_are_consistent() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/web/words.mjs");
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/src/api/web/page");
-    let told = std::process::Command::new("node").args([script, page]).output().expect("node starts");
-    assert!(told.status.success(), "{}", String::from_utf8_lossy(&told.stderr));
+    let output = std::process::Command::new("node").args([script, page]).output().expect("node starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 /// Declares servers down and looks for missing copies sooner than by default.
@@ -203,9 +205,9 @@ async fn start(setup: Setup) -> Cluster {
 }
 
 /// Performs an action on the cluster for a script, and returns a one-word result.
-async fn ask(cluster: &mut Cluster, what: &str, values: &[&str]) -> String {
+async fn handle_request(cluster: &mut Cluster, action: &str, values: &[&str]) -> String {
     let at = |text: Option<&&str>| text.and_then(|text| text.parse::<usize>().ok()).expect("a number from 0 on");
-    match what {
+    match action {
         "admin" => {
             cluster.admin = cluster.log_in(values[0]).await;
             cluster.wait_for_servers(cluster.servers.len()).await;
@@ -220,8 +222,8 @@ async fn ask(cluster: &mut Cluster, what: &str, values: &[&str]) -> String {
         "start-server" => cluster.servers[at(values.first())].start(),
         "settled" => {
             until("every file has its copies", async || {
-                let (_, said) = cluster.get(at(values.first()), "/replication").await;
-                said["pending"] == 0 && said["to_verify"] == 0
+                let (_, printed) = cluster.get(at(values.first()), "/replication").await;
+                printed["pending"] == 0 && printed["to_verify"] == 0
             })
             .await;
         }

@@ -6,48 +6,48 @@
 
 use axum::http::{HeaderMap, StatusCode};
 
-use super::error::Refusal;
+use super::error::DavError;
 use super::live::modified_at;
-use super::url::{Place, split};
-use crate::headers::condition::{ETag, Expected};
+use super::url::{DavPath, split};
+use crate::headers::condition::{ETag, ExpectedEntry};
 use crate::http::conditional::expected_dated;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::LockToken;
-use ringmaster_domain::query::{Standing, StandingLock};
+use ringmaster_domain::query::{ActiveLock, PathLockState};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::terms::{Etag, LockProof, Precondition, Replace};
+use ringmaster_domain::terms::{Etag, LockProof, Precondition, ReplaceConditions};
 use ringmaster_protocol::problem::Code;
 
 /// The prefix of a WebDAV lock token. The remainder is the token as the other APIs report it.
-const TOKEN: &str = "urn:ringmaster:lock:";
+const TOKEN_PREFIX: &str = "urn:ringmaster:lock:";
 /// More lists than any client has reason to send. Each list may cost the lookup of another entry.
-const MOST_LISTS: usize = 32;
+const MAX_LISTS: usize = 32;
 
 pub(super) fn token_url(token: LockToken) -> String {
-    format!("{TOKEN}{token}")
+    format!("{TOKEN_PREFIX}{token}")
 }
 
 /// Converts a token URL to a lock proof. A token without the WebDAV prefix matches no lock.
 pub(super) fn proof_of(url: &str) -> LockProof {
-    LockToken::proof_of(url.strip_prefix(TOKEN).unwrap_or(""))
+    LockToken::proof_of(url.strip_prefix(TOKEN_PREFIX).unwrap_or(""))
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct List<'a> {
+struct IfList<'a> {
     /// The URL of the resource that the list applies to. `None` means the request's target.
-    about: Option<&'a str>,
-    conditions: Vec<Condition<'a>>,
+    resource: Option<&'a str>,
+    conditions: Vec<IfCondition<'a>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Condition<'a> {
+struct IfCondition<'a> {
     not: bool,
-    is: State<'a>,
+    predicate: IfPredicate<'a>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State<'a> {
+enum IfPredicate<'a> {
     /// The resource is locked with this token.
     Locked(&'a str),
     /// The file is at this version: an entity tag with its quotes.
@@ -56,58 +56,63 @@ enum State<'a> {
 
 /// The conditions of the matching `If` list, which the commit must check again.
 #[derive(Debug, Default)]
-pub(super) struct Shown {
+pub(super) struct MatchedConditions {
     /// The lock on the request's target that the client relies on.
-    pub(super) lock: Option<StandingLock>,
+    pub(super) lock: Option<ActiveLock>,
     /// The file that the list was about, and the version at which its ETag conditions held.
-    seen: Option<(Place, Etag)>,
+    matched_etag: Option<(DavPath, Etag)>,
     /// Whether the request's target is an existing file.
-    file: bool,
+    is_file: bool,
 }
 
-impl Shown {
+impl MatchedConditions {
     pub(super) fn proof(&self) -> Option<LockProof> {
         self.lock.as_ref().map(|lock| lock.proof)
     }
 
     /// The lock that a write relies on. A new file has no lock of its own.
     pub(super) fn proof_of_file(&self) -> Option<LockProof> {
-        self.proof().filter(|_| self.file)
+        self.proof().filter(|_| self.is_file)
     }
 
-    fn seen_at(&self, place: &Place) -> Option<Etag> {
-        self.seen.as_ref().filter(|(about, _)| about == place).map(|(_, tag)| *tag)
+    fn etag_at(&self, target: &DavPath) -> Option<Etag> {
+        self.matched_etag.as_ref().filter(|(resource, _)| resource == target).map(|(_, tag)| *tag)
     }
 
     /// Returns the state that the commit requires of the request's target, according to `If` and the HTTP conditional
     /// headers.
-    pub(super) async fn expected(&self, caller: &Caller, place: &Place, headers: &HeaderMap) -> ApiResult<Expected> {
-        let expected = expected_dated(caller, &place.file(), headers, modified_at).await?;
-        Ok(match self.seen_at(place) {
+    pub(super) async fn expected(
+        &self,
+        caller: &Caller,
+        target: &DavPath,
+        headers: &HeaderMap,
+    ) -> ApiResult<ExpectedEntry> {
+        let expected = expected_dated(caller, &target.file(), headers, modified_at).await?;
+        Ok(match self.etag_at(target) {
             Some(tag) => expected.and_version(tag),
             None => expected,
         })
     }
 
     /// Evaluates the same conditions now, for a method whose command cannot carry them.
-    pub(super) async fn require(&self, caller: &Caller, place: &Place, headers: &HeaderMap) -> ApiResult<()> {
-        let expected = self.expected(caller, place, headers).await?;
-        if expected == Expected::Anything || expected.holds(look(caller, place).await?.as_ref()) {
+    pub(super) async fn require(&self, caller: &Caller, target: &DavPath, headers: &HeaderMap) -> ApiResult<()> {
+        let expected = self.expected(caller, target, headers).await?;
+        if expected == ExpectedEntry::Anything || expected.holds(try_stat(caller, target).await?.as_ref()) {
             return Ok(());
         }
-        Err(Expected::failed())
+        Err(ExpectedEntry::failed())
     }
 
     /// Returns the conditions that a copy or a move requires of its destination.
-    pub(super) fn replacing(&self, destination: &Place) -> Replace {
-        let precondition = self.seen_at(destination).map(|tag| Precondition { exists: false, one_of: vec![tag] });
-        Replace { precondition, lock: None }
+    pub(super) fn replacing(&self, destination: &DavPath) -> ReplaceConditions {
+        let precondition = self.etag_at(destination).map(|tag| Precondition { exists: false, one_of: vec![tag] });
+        ReplaceConditions { precondition, lock: None }
     }
 }
 
 /// Returns the entry at `target`, or `None` if it is missing or hidden from the caller.
-pub(super) async fn look(caller: &Caller, place: &Place) -> ApiResult<Option<Stat>> {
-    match caller.stat(place.file()).await {
+pub(super) async fn try_stat(caller: &Caller, target: &DavPath) -> ApiResult<Option<Stat>> {
+    match caller.stat(target.file()).await {
         Ok(stat) => Ok(Some(stat)),
         Err(error) if error.code == Code::NotFound => Ok(None),
         Err(error) => Err(error),
@@ -115,8 +120,12 @@ pub(super) async fn look(caller: &Caller, place: &Place) -> ApiResult<Option<Sta
 }
 
 /// Evaluates the `If` header, and attaches its lock tokens to the caller.
-pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) -> Result<(Caller, Shown), Refusal> {
-    let Some(value) = headers.get("if") else { return Ok((caller, Shown::default())) };
+pub(super) async fn check(
+    caller: Caller,
+    target: &DavPath,
+    headers: &HeaderMap,
+) -> Result<(Caller, MatchedConditions), DavError> {
+    let Some(value) = headers.get("if") else { return Ok((caller, MatchedConditions::default())) };
     let lists = std::str::from_utf8(value.as_bytes()).ok().and_then(parse);
     let lists = lists.ok_or_else(|| {
         ApiError::invalid(
@@ -124,22 +133,25 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
         )
     })?;
     for list in &lists {
-        let about = match list.about.map(|url| Place::of(split(url).1)) {
-            None => Some(place.clone()),
-            Some(Ok(about)) => Some(about.resolved(&caller).await?),
+        let resource = match list.resource.map(|url| DavPath::of(split(url).1)) {
+            None => Some(target.clone()),
+            Some(Ok(resource)) => Some(resource.resolved(&caller).await?),
             Some(Err(_)) => None,
         };
-        let standing = match &about {
-            Some(about) => standing(&caller, about).await?,
-            None => Standing::default(),
+        let state = match &resource {
+            Some(resource) => lock_state(&caller, resource).await?,
+            None => PathLockState::default(),
         };
-        if list.holds(&standing) {
-            let tokens = tokens_to_show(&caller, &lists, list, &standing).await?;
-            let caller = caller.showing(tokens);
-            return Ok((caller, about.map_or_else(Shown::default, |about| list.shown(standing, about, place))));
+        if list.holds(&state) {
+            let tokens = tokens_to_submit(&caller, &lists, list, &state).await?;
+            let caller = caller.with_lock_tokens(tokens);
+            return Ok((
+                caller,
+                resource.map_or_else(MatchedConditions::default, |resource| list.to_matched(state, resource, target)),
+            ));
         }
     }
-    Err(Refusal::new(
+    Err(DavError::new(
         StatusCode::PRECONDITION_FAILED,
         Code::VersionConflict,
         "no condition in the If header is met, because the lock or the file has changed: read the file again, and lock \
@@ -149,16 +161,16 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
 
 /// Returns the tokens whose locks must last until the commit: those that the matching list confirmed, and any others
 /// that are still valid. Another list or a `Not` may name a released lock without failing the request.
-async fn tokens_to_show(
+async fn tokens_to_submit(
     caller: &Caller,
-    lists: &[List<'_>],
-    holding: &List<'_>,
-    standing: &Standing,
+    lists: &[IfList<'_>],
+    matching: &IfList<'_>,
+    state: &PathLockState,
 ) -> ApiResult<Vec<LockProof>> {
     let is_confirmed = |token: &LockProof| {
-        holding.tokens().any(|named| named == *token) && standing.locks.iter().any(|lock| lock.proof == *token)
+        matching.tokens().any(|named| named == *token) && state.locks.iter().any(|lock| lock.proof == *token)
     };
-    let (mut tokens, others): (Vec<_>, Vec<_>) = lists.iter().flat_map(List::tokens).partition(is_confirmed);
+    let (mut tokens, others): (Vec<_>, Vec<_>) = lists.iter().flat_map(IfList::tokens).partition(is_confirmed);
     if !others.is_empty() {
         tokens.extend(caller.held_tokens(others).await?);
     }
@@ -166,64 +178,64 @@ async fn tokens_to_show(
 }
 
 /// Returns the locks and the ETag at `target`. A missing or inaccessible entry has neither.
-pub(super) async fn standing(caller: &Caller, place: &Place) -> ApiResult<Standing> {
-    match caller.standing(place.at()).await {
-        Err(error) if matches!(error.code, Code::NotFound | Code::Forbidden) => Ok(Standing::default()),
-        standing => standing,
+pub(super) async fn lock_state(caller: &Caller, target: &DavPath) -> ApiResult<PathLockState> {
+    match caller.path_state(target.at()).await {
+        Err(error) if matches!(error.code, Code::NotFound | Code::Forbidden) => Ok(PathLockState::default()),
+        lock_state => lock_state,
     }
 }
 
-impl List<'_> {
+impl IfList<'_> {
     fn tokens(&self) -> impl Iterator<Item = LockProof> {
-        self.conditions.iter().filter_map(|condition| match condition.is {
-            State::Locked(token) => Some(proof_of(token)),
-            State::Tagged(_) => None,
+        self.conditions.iter().filter_map(|condition| match condition.predicate {
+            IfPredicate::Locked(token) => Some(proof_of(token)),
+            IfPredicate::Tagged(_) => None,
         })
     }
 
-    fn holds(&self, standing: &Standing) -> bool {
-        let tag = standing.etag.map(|tag| ETag { file_id: tag.file_id, version: tag.version }.to_string());
+    fn holds(&self, state: &PathLockState) -> bool {
+        let tag = state.etag.map(|tag| ETag { file_id: tag.file_id, version: tag.version }.to_string());
         self.conditions.iter().all(|condition| {
-            let is = match condition.is {
-                State::Locked(token) => standing.locks.iter().any(|lock| lock.proof == proof_of(token)),
-                State::Tagged(wanted) => tag.as_deref() == Some(wanted),
+            let is_true = match condition.predicate {
+                IfPredicate::Locked(token) => state.locks.iter().any(|lock| lock.proof == proof_of(token)),
+                IfPredicate::Tagged(wanted) => tag.as_deref() == Some(wanted),
             };
-            is != condition.not
+            is_true != condition.not
         })
     }
 
     /// Extracts the conditions of a matching list that the commit must check again.
-    fn shown(&self, standing: Standing, about: Place, target: &Place) -> Shown {
-        let is_target = about == *target;
-        let names = |lock: &StandingLock| {
-            let is_token = |is| matches!(is, State::Locked(token) if proof_of(token) == lock.proof);
-            is_target && self.conditions.iter().any(|it| !it.not && is_token(it.is))
+    fn to_matched(&self, state: PathLockState, resource: DavPath, target: &DavPath) -> MatchedConditions {
+        let is_target = resource == *target;
+        let is_submitted = |lock: &ActiveLock| {
+            let is_token = |predicate| matches!(predicate, IfPredicate::Locked(token) if proof_of(token) == lock.proof);
+            is_target && self.conditions.iter().any(|it| !it.not && is_token(it.predicate))
         };
-        let has_tag = self.conditions.iter().any(|it| matches!(it.is, State::Tagged(_)));
-        Shown {
-            lock: standing.locks.into_iter().find(names),
-            file: is_target && standing.etag.is_some(),
-            seen: standing.etag.filter(|_| has_tag).map(|tag| (about, tag)),
+        let has_tag = self.conditions.iter().any(|it| matches!(it.predicate, IfPredicate::Tagged(_)));
+        MatchedConditions {
+            lock: state.locks.into_iter().find(is_submitted),
+            is_file: is_target && state.etag.is_some(),
+            matched_etag: state.etag.filter(|_| has_tag).map(|tag| (resource, tag)),
         }
     }
 }
 
 /// Parses the value of an `If` header. Returns `None` if it is invalid.
-fn parse(text: &str) -> Option<Vec<List<'_>>> {
-    let (mut rest, mut about, mut lists) = (text.trim(), None, Vec::new());
+fn parse(text: &str) -> Option<Vec<IfList<'_>>> {
+    let (mut rest, mut resource, mut lists) = (text.trim(), None, Vec::new());
     while !rest.is_empty() {
         if let Some(tagged) = rest.strip_prefix('<') {
             // Either every list has a resource tag, or none has.
-            if about.is_none() && !lists.is_empty() {
+            if resource.is_none() && !lists.is_empty() {
                 return None;
             }
             let (url, after) = tagged.split_once('>')?;
-            about = Some(url);
+            resource = Some(url);
             rest = after.trim_start();
         }
         let (conditions, after) = conditions(rest.strip_prefix('(')?)?;
-        lists.push(List { about, conditions });
-        if lists.len() > MOST_LISTS {
+        lists.push(IfList { resource, conditions });
+        if lists.len() > MAX_LISTS {
             return None;
         }
         rest = after.trim_start();
@@ -231,29 +243,29 @@ fn parse(text: &str) -> Option<Vec<List<'_>>> {
     (!lists.is_empty()).then_some(lists)
 }
 
-fn conditions(text: &str) -> Option<(Vec<Condition<'_>>, &str)> {
+fn conditions(text: &str) -> Option<(Vec<IfCondition<'_>>, &str)> {
     let (mut rest, mut found) = (text.trim_start(), Vec::new());
     loop {
         if let Some(after) = rest.strip_prefix(')') {
             return (!found.is_empty()).then_some((found, after));
         }
-        let word = rest.get(..3).is_some_and(|word| word.eq_ignore_ascii_case("not"));
-        if word {
+        let negated = rest.get(..3).is_some_and(|negated| negated.eq_ignore_ascii_case("not"));
+        if negated {
             rest = rest[3..].trim_start();
         }
-        let is = if let Some(token) = rest.strip_prefix('<') {
+        let predicate = if let Some(token) = rest.strip_prefix('<') {
             let (token, after) = token.split_once('>')?;
             rest = after;
-            State::Locked(token)
+            IfPredicate::Locked(token)
         } else {
             // A tag may have any bracket between its quotes.
             let tag = rest.strip_prefix('[')?;
             let end = tag.find('"')? + 1;
             let end = end + tag[end..].find('"')? + 1;
             rest = tag[end..].strip_prefix(']')?;
-            State::Tagged(&tag[..end])
+            IfPredicate::Tagged(&tag[..end])
         };
-        found.push(Condition { not: word, is });
+        found.push(IfCondition { not: negated, predicate });
         rest = rest.trim_start();
     }
 }
@@ -263,13 +275,19 @@ mod tests {
     use super::*;
     use ringmaster_testkit::fuzz::try_text;
 
-    fn list<'a>(about: Option<&'a str>, conditions: &[(bool, State<'a>)]) -> List<'a> {
-        List { about, conditions: conditions.iter().map(|(not, is)| Condition { not: *not, is: *is }).collect() }
+    fn list<'a>(resource: Option<&'a str>, conditions: &[(bool, IfPredicate<'a>)]) -> IfList<'a> {
+        IfList {
+            resource,
+            conditions: conditions
+                .iter()
+                .map(|(not, predicate)| IfCondition { not: *not, predicate: *predicate })
+                .collect(),
+        }
     }
 
     #[test]
-    fn lists_are_read_as_the_standard_has_them() {
-        use State::{Locked, Tagged};
+    fn parses_rfc_4918_lists() {
+        use IfPredicate::{Locked, Tagged};
         let (a, b) = (Locked("urn:a"), Tagged("\"1-2\""));
         assert_eq!(parse("(<urn:a> [\"1-2\"])"), Some(vec![list(None, &[(false, a), (false, b)])]));
         assert_eq!(
@@ -290,18 +308,18 @@ mod tests {
     }
 
     #[test]
-    fn conditions_that_are_bent() {
+    fn fuzz_if_header() {
         let valid = ["(<urn:a> [\"1-2\"]) (Not <urn:b>)", "<http://n/dav/x> (<urn:a>) </dav/y>([\"]>)\"])"];
-        let written = |list: &List<'_>| {
-            let about = list.about.map(|about| format!("<{about}>")).unwrap_or_default();
+        let written = |list: &IfList<'_>| {
+            let resource = list.resource.map(|resource| format!("<{resource}>")).unwrap_or_default();
             let conditions = list.conditions.iter().map(|condition| {
                 let not = if condition.not { "Not " } else { "" };
-                match condition.is {
-                    State::Locked(token) => format!("{not}<{token}>"),
-                    State::Tagged(tag) => format!("{not}[{tag}]"),
+                match condition.predicate {
+                    IfPredicate::Locked(token) => format!("{not}<{token}>"),
+                    IfPredicate::Tagged(tag) => format!("{not}[{tag}]"),
                 }
             });
-            format!("{about}({})", conditions.collect::<String>())
+            format!("{resource}({})", conditions.collect::<String>())
         };
         try_text(&valid, |text| {
             if let Some(lists) = parse(text) {

@@ -7,47 +7,47 @@ use crate::error::HttpError;
 use ringmaster_directory::error::ApiError;
 use ringmaster_protocol::problem::Code;
 
-pub(super) type Answer = Result<Response, Refusal>;
+pub(super) type DavResult = Result<Response, DavError>;
 
 /// An API error, with an optional WebDAV status that overrides the usual status of its code.
 #[derive(Debug)]
-pub(super) struct Refusal {
+pub(super) struct DavError {
     pub(super) error: ApiError,
     status: Option<StatusCode>,
     allowed: Option<&'static str>,
 }
 
-impl From<ApiError> for Refusal {
+impl From<ApiError> for DavError {
     fn from(error: ApiError) -> Self {
         Self { error, status: None, allowed: None }
     }
 }
 
-impl Refusal {
+impl DavError {
     pub(super) fn new(status: StatusCode, code: Code, detail: &str) -> Self {
-        Self::from(ApiError::new(code, detail)).saying(status)
+        Self::from(ApiError::new(code, detail)).with_status(status)
     }
 
-    pub(super) fn method(allowed: &'static str) -> Self {
+    pub(super) fn method_not_allowed(allowed: &'static str) -> Self {
         let detail = format!("method not allowed: use one of {allowed}");
         Self { allowed: Some(allowed), ..Self::from(ApiError::new(Code::MethodNotAllowed, detail)) }
     }
 
-    pub(super) fn saying(self, status: StatusCode) -> Self {
+    pub(super) fn with_status(self, status: StatusCode) -> Self {
         Self { status: Some(status), ..self }
     }
 
     /// Converts `error`, overriding its status if it has the given `code`.
-    pub(super) fn of(error: ApiError, code: Code, status: StatusCode) -> Self {
-        let says = error.code == code;
-        let refusal = Self::from(error);
-        if says { refusal.saying(status) } else { refusal }
+    pub(super) fn remap(error: ApiError, code: Code, status: StatusCode) -> Self {
+        let matches_code = error.code == code;
+        let dav_error = Self::from(error);
+        if matches_code { dav_error.with_status(status) } else { dav_error }
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for DavError {
     fn into_response(self) -> Response {
-        let is_unknown = self.error.code == Code::Unauthenticated;
+        let is_unauthenticated = self.error.code == Code::Unauthenticated;
         let mut response = HttpError(self.error).into_response();
         if let Some(status) = self.status {
             *response.status_mut() = status;
@@ -55,10 +55,10 @@ impl IntoResponse for Refusal {
         if let Some(allowed) = self.allowed {
             response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
         }
-        if is_unknown {
+        if is_unauthenticated {
             // WebDAV clients can prompt for a username and a password, but not for a token.
-            let asks = HeaderValue::from_static("Basic realm=\"Ringmaster\", charset=\"UTF-8\"");
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, asks);
+            let challenge = HeaderValue::from_static("Basic realm=\"Ringmaster\", charset=\"UTF-8\"");
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
         }
         response
     }

@@ -10,36 +10,36 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream;
 
-use super::conditions::standing;
-use super::error::{Answer, Refusal};
-use super::request::Depth;
-use super::shares::{self, Child};
-use super::url::Place;
-use super::xml::{self, Name, Wanted};
+use super::conditions::lock_state;
+use super::error::{DavError, DavResult};
+use super::request::DavDepth;
+use super::shares::{self, SharedFolderChild};
+use super::url::DavPath;
+use super::xml::{self, DavPropertyName, PropfindSelection};
 use super::{live, locks};
 use ringmaster_directory::error::ApiResult;
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::Paging;
+use ringmaster_directory::service::files::PageParams;
 use ringmaster_domain::FileId;
-use ringmaster_domain::query::StandingLock;
+use ringmaster_domain::query::ActiveLock;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::FileRef;
 use ringmaster_protocol::problem::Code;
 
 /// Entries per query. The response always includes every page.
-const PAGE: usize = 500;
-const HEAD: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<D:multistatus xmlns:D=\"DAV:\">";
-const END: &str = "</D:multistatus>\n";
+const PAGE_SIZE: usize = 500;
+const MULTISTATUS_START: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<D:multistatus xmlns:D=\"DAV:\">";
+const MULTISTATUS_END: &str = "</D:multistatus>\n";
 
-pub(super) async fn list(caller: Caller, place: Place, depth: Depth, wanted: Wanted) -> Answer {
-    let stat = match caller.stat(place.file()).await {
+pub(super) async fn list(caller: Caller, target: DavPath, depth: DavDepth, selection: PropfindSelection) -> DavResult {
+    let stat = match caller.stat(target.file()).await {
         Ok(stat) => stat,
         Err(error) if error.code == Code::NotFound => {
-            let children = shares::children(&caller, &place).await?.ok_or(error)?;
+            let children = shares::children(&caller, &target).await?.ok_or(error)?;
             check_finite(depth)?;
-            let listing = Listing { caller, place, wanted, space: None, covering: Vec::new() };
-            return listing.path_to_shares(if depth == Depth::One { children } else { Vec::new() }).await;
+            let listing = PropfindListing { caller, target, selection, quota: None, covering_locks: Vec::new() };
+            return listing.path_to_shares(if depth == DavDepth::One { children } else { Vec::new() }).await;
         }
         Err(error) => return Err(error.into()),
     };
@@ -48,16 +48,17 @@ pub(super) async fn list(caller: Caller, place: Place, depth: Depth, wanted: Wan
         check_finite(depth)?;
     }
     // The caller's quota does not apply to another user's tree.
-    let asks_quota = place.is_own() && matches!(&wanted, Wanted::These(names) if names.iter().any(live::is_quota));
-    let space = if asks_quota { Some(live::Space::of(&caller).await?) } else { None };
-    let covering = if asks_locks(&wanted) { standing(&caller, &place).await?.locks } else { Vec::new() };
-    let listing = Arc::new(Listing { caller, place, wanted, space, covering });
-    let goes_on = depth == Depth::One && stat.content.is_none();
-    let first = format!("{HEAD}{}", listing.rows(vec![stat]).await?);
-    if !goes_on {
-        return Ok(multistatus(Body::from(first + END)));
+    let wants_quota =
+        target.is_own() && matches!(&selection, PropfindSelection::Listed(names) if names.iter().any(live::is_quota));
+    let quota = if wants_quota { Some(live::QuotaProperties::of(&caller).await?) } else { None };
+    let covering_locks = if wants_locks(&selection) { lock_state(&caller, &target).await?.locks } else { Vec::new() };
+    let listing = Arc::new(PropfindListing { caller, target, selection, quota, covering_locks });
+    let list_children = depth == DavDepth::One && stat.content.is_none();
+    let first = format!("{MULTISTATUS_START}{}", listing.rows(vec![stat]).await?);
+    if !list_children {
+        return Ok(multistatus(Body::from(first + MULTISTATUS_END)));
     }
-    let begin = Step::First(first);
+    let begin = PropfindStep::First(first);
     let pages = stream::try_unfold(begin, move |step| {
         let listing = listing.clone();
         async move { listing.page(step).await.map_err(|error| std::io::Error::other(error.detail)) }
@@ -65,19 +66,19 @@ pub(super) async fn list(caller: Caller, place: Place, depth: Depth, wanted: Wan
     Ok(multistatus(Body::from_stream(pages)))
 }
 
-fn check_finite(depth: Depth) -> Result<(), Refusal> {
-    if depth == Depth::Infinity {
+fn check_finite(depth: DavDepth) -> Result<(), DavError> {
+    if depth == DavDepth::Infinity {
         let detail = "recursive listings are not supported: send Depth: 1 for each directory";
-        return Err(Refusal::new(StatusCode::FORBIDDEN, Code::Forbidden, detail));
+        return Err(DavError::new(StatusCode::FORBIDDEN, Code::Forbidden, detail));
     }
     Ok(())
 }
 
-fn asks_locks(wanted: &Wanted) -> bool {
-    match wanted {
-        Wanted::All => true,
-        Wanted::Names => false,
-        Wanted::These(names) => names.iter().any(live::is_lock),
+fn wants_locks(selection: &PropfindSelection) -> bool {
+    match selection {
+        PropfindSelection::All => true,
+        PropfindSelection::Names => false,
+        PropfindSelection::Listed(names) => names.iter().any(live::is_lock),
     }
 }
 
@@ -88,13 +89,13 @@ pub(super) fn multistatus(body: Body) -> Response {
 }
 
 /// Builds a complete `multistatus` document for a single entry.
-pub(super) fn one(href: &str, found: &[(StatusCode, Vec<String>)]) -> String {
-    format!("{HEAD}{}{END}", row(href, found))
+pub(super) fn single_response(href: &str, propstats: &[(StatusCode, Vec<String>)]) -> String {
+    format!("{MULTISTATUS_START}{}{MULTISTATUS_END}", row(href, propstats))
 }
 
-fn row(href: &str, found: &[(StatusCode, Vec<String>)]) -> String {
+fn row(href: &str, propstats: &[(StatusCode, Vec<String>)]) -> String {
     let mut row = format!("<D:response><D:href>{href}</D:href>");
-    for (status, properties) in found {
+    for (status, properties) in propstats {
         let _ = write!(
             row,
             "<D:propstat><D:prop>{}</D:prop><D:status>HTTP/1.1 {} {}</D:status></D:propstat>",
@@ -107,7 +108,7 @@ fn row(href: &str, found: &[(StatusCode, Vec<String>)]) -> String {
 }
 
 /// The next part of a streamed PROPFIND response.
-enum Step {
+enum PropfindStep {
     /// The XML for the directory itself.
     First(String),
     /// A page of the directory's children, starting at this cursor.
@@ -115,67 +116,69 @@ enum Step {
     Ended,
 }
 
-struct Listing {
+struct PropfindListing {
     caller: Caller,
-    place: Place,
-    wanted: Wanted,
-    space: Option<live::Space>,
+    target: DavPath,
+    selection: PropfindSelection,
+    quota: Option<live::QuotaProperties>,
     /// The locks that cover the listed entry itself.
-    covering: Vec<StandingLock>,
+    covering_locks: Vec<ActiveLock>,
 }
 
-impl Listing {
+impl PropfindListing {
     /// Lists a folder that only leads to shares.
-    async fn path_to_shares(&self, children: Vec<Child>) -> Answer {
-        let folder = |href: String| row(&href, &self.found(|name| live::value_of_path_to_share(&name.local), &[]));
-        let mut text = format!("{HEAD}{}", folder(self.place.href(self.place.path(), true)));
+    async fn path_to_shares(&self, children: Vec<SharedFolderChild>) -> DavResult {
+        let folder = |href: String| row(&href, &self.propstats(|name| live::value_of_path_to_share(&name.local), &[]));
+        let mut text = format!("{MULTISTATUS_START}{}", folder(self.target.href(self.target.path(), true)));
         let mut stats = Vec::new();
         for child in children {
             match child {
-                Child::Share(stat) => stats.push(*stat),
-                Child::Path(place) if place.path().is_root() => text += &folder(place.href(place.path(), true)),
-                Child::Path(place) => text += &folder(self.place.href(place.path(), true)),
+                SharedFolderChild::Share(stat) => stats.push(*stat),
+                SharedFolderChild::Path(target) if target.path().is_root() => {
+                    text += &folder(target.href(target.path(), true))
+                }
+                SharedFolderChild::Path(target) => text += &folder(self.target.href(target.path(), true)),
             }
         }
-        for page in stats.chunks(PAGE) {
+        for page in stats.chunks(PAGE_SIZE) {
             text += &self.rows(page.to_vec()).await?;
         }
-        Ok(multistatus(Body::from(text + END)))
+        Ok(multistatus(Body::from(text + MULTISTATUS_END)))
     }
 
-    async fn page(&self, step: Step) -> ApiResult<Option<(Bytes, Step)>> {
+    async fn page(&self, step: PropfindStep) -> ApiResult<Option<(Bytes, PropfindStep)>> {
         let cursor = match step {
-            Step::First(text) => return Ok(Some((text.into(), Step::From(None)))),
-            Step::From(cursor) => cursor,
-            Step::Ended => return Ok(None),
+            PropfindStep::First(text) => return Ok(Some((text.into(), PropfindStep::From(None)))),
+            PropfindStep::From(cursor) => cursor,
+            PropfindStep::Ended => return Ok(None),
         };
-        let page = self.caller.list(self.place.file(), Paging { cursor, limit: PAGE }).await?;
+        let page = self.caller.list(self.target.file(), PageParams { cursor, limit: PAGE_SIZE }).await?;
         let mut rows = self.rows(page.stats).await?;
-        let next = if page.next.is_some() { Step::From(page.next) } else { Step::Ended };
-        if matches!(next, Step::Ended) {
-            rows.push_str(END);
+        let next = if page.next.is_some() { PropfindStep::From(page.next) } else { PropfindStep::Ended };
+        if matches!(next, PropfindStep::Ended) {
+            rows.push_str(MULTISTATUS_END);
         }
         Ok(Some((rows.into(), next)))
     }
 
     async fn rows(&self, stats: Vec<Stat>) -> ApiResult<String> {
-        let mut said = self.said(&stats).await?;
+        let mut dead_properties = self.dead_properties(&stats).await?;
         let mut rows = String::new();
         for stat in &stats {
             let locks = self.locks(stat).await?;
-            let live = |name: &Name| match live::is_lock(name) {
+            let live = |name: &DavPropertyName| match live::is_lock(name) {
                 true => Some(locks.clone()),
-                false => live::value(&name.local, stat, self.space.as_ref()),
+                false => live::value(&name.local, stat, self.quota.as_ref()),
             };
-            let found = self.found(live, &said.remove(&stat.file_id).unwrap_or_default());
-            rows += &row(&self.place.href(&stat.path, stat.content.is_none()), &found);
+            let found = self.propstats(live, &dead_properties.remove(&stat.file_id).unwrap_or_default());
+            rows += &row(&self.target.href(&stat.path, stat.content.is_none()), &found);
         }
         Ok(rows)
     }
 
     /// Fetches the dead (client-defined) properties of these entries, unless only live properties were requested.
-    async fn said(&self, stats: &[Stat]) -> ApiResult<HashMap<FileId, Vec<Property>>> {
-        if matches!(&self.wanted, Wanted::These(names) if names.iter().all(live::is_live)) {
+    async fn dead_properties(&self, stats: &[Stat]) -> ApiResult<HashMap<FileId, Vec<Property>>> {
+        if matches!(&self.selection, PropfindSelection::Listed(names) if names.iter().all(live::is_live)) {
             return Ok(HashMap::new());
         }
         let files = stats.iter().map(|stat| FileRef::Id(stat.file_id)).collect();
@@ -185,42 +188,56 @@ impl Listing {
 
     /// The value of `lockdiscovery` for the listed entry or one of its members.
     async fn locks(&self, stat: &Stat) -> ApiResult<String> {
-        let element = |lock: &StandingLock| locks::discovered(&self.caller, &self.place, &lock.lock, &lock.path);
-        if !asks_locks(&self.wanted) || stat.path == *self.place.path() {
-            return Ok(self.covering.iter().map(element).collect());
+        let element = |lock: &ActiveLock| locks::lock_discovery(&self.caller, &self.target, &lock.lock, &lock.path);
+        if !wants_locks(&self.selection) || stat.path == *self.target.path() {
+            return Ok(self.covering_locks.iter().map(element).collect());
         }
         Ok(match (&stat.lock, stat.path.split_last()) {
             // A `Stat` has only the oldest of several shared locks.
             (Some(lock), Some((_, name))) if lock.shared => {
-                standing(&self.caller, &self.place.child(name)?).await?.locks.iter().map(element).collect()
+                lock_state(&self.caller, &self.target.child(name)?).await?.locks.iter().map(element).collect()
             }
-            (Some(lock), _) => locks::discovered(&self.caller, &self.place, lock, &stat.path),
+            (Some(lock), _) => locks::lock_discovery(&self.caller, &self.target, lock, &stat.path),
             (None, _) => {
-                let is_deep = |lock: &&StandingLock| lock.lock.depth == Some(ringmaster_domain::Depth::Infinity);
-                self.covering.iter().filter(is_deep).map(element).collect()
+                let is_deep = |lock: &&ActiveLock| lock.lock.depth == Some(ringmaster_domain::Depth::Infinity);
+                self.covering_locks.iter().filter(is_deep).map(element).collect()
             }
         })
     }
 
     /// The wanted properties of one entry by status. `live` gives the values that the server maintains.
-    fn found(&self, live: impl Fn(&Name) -> Option<String>, said: &[Property]) -> Vec<(StatusCode, Vec<String>)> {
-        let said =
-            said.iter().filter_map(|property| Some((Name::of_stored(&property.name)?, xml::value(&property.value))));
-        match &self.wanted {
-            Wanted::All => {
-                let usual = live::usual().filter_map(|name| Some(name.element(&live(&name)?)));
-                vec![(StatusCode::OK, usual.chain(said.map(|(name, value)| name.element(&value))).collect())]
+    fn propstats(
+        &self,
+        live: impl Fn(&DavPropertyName) -> Option<String>,
+        dead_properties: &[Property],
+    ) -> Vec<(StatusCode, Vec<String>)> {
+        let dead_properties = dead_properties
+            .iter()
+            .filter_map(|property| Some((DavPropertyName::from_stored(&property.name)?, xml::value(&property.value))));
+        match &self.selection {
+            PropfindSelection::All => {
+                let defaults = live::default_names().filter_map(|name| Some(name.element(&live(&name)?)));
+                vec![(
+                    StatusCode::OK,
+                    defaults.chain(dead_properties.map(|(name, value)| name.element(&value))).collect(),
+                )]
             }
-            Wanted::Names => {
-                let usual = live::usual().filter(|name| live(name).is_some());
-                vec![(StatusCode::OK, usual.chain(said.map(|(name, _)| name)).map(|name| name.element("")).collect())]
+            PropfindSelection::Names => {
+                let defaults = live::default_names().filter(|name| live(name).is_some());
+                vec![(
+                    StatusCode::OK,
+                    defaults.chain(dead_properties.map(|(name, _)| name)).map(|name| name.element("")).collect(),
+                )]
             }
-            Wanted::These(names) => {
-                let said: HashMap<Name, _> = said.collect();
+            PropfindSelection::Listed(names) => {
+                let dead_properties: HashMap<DavPropertyName, _> = dead_properties.collect();
                 let (mut found, mut missing) = (Vec::new(), Vec::new());
                 for name in names {
-                    let value =
-                        if live::is_live(name) { live(name) } else { said.get(name).map(|value| value.to_string()) };
+                    let value = if live::is_live(name) {
+                        live(name)
+                    } else {
+                        dead_properties.get(name).map(|value| value.to_string())
+                    };
                     match value {
                         Some(value) => found.push(name.element(&value)),
                         None => missing.push(name.element("")),

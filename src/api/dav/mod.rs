@@ -31,73 +31,74 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{any, options};
 
 use crate::error::HttpError;
-use crate::http::auth::{sent, user};
+use crate::http::auth::{local_user_id, request_caller};
 use crate::http::finish::finish;
 use crate::http::linger::linger;
-use error::{Answer, Refusal};
-use ringmaster_directory::node::App;
-use ringmaster_directory::service::shedding::{Class, InFlightRequest};
-use url::Place;
+use error::{DavError, DavResult};
+use ringmaster_directory::node::SharedNode;
+use ringmaster_directory::service::shedding::{InFlightRequest, RequestClass};
+use url::DavPath;
 
-const ALLOWED: &str = "OPTIONS, GET, HEAD, PUT, DELETE, MKCOL, COPY, MOVE, PROPFIND, PROPPATCH, LOCK, UNLOCK";
+const ALLOWED_METHODS: &str = "OPTIONS, GET, HEAD, PUT, DELETE, MKCOL, COPY, MOVE, PROPFIND, PROPPATCH, LOCK, UNLOCK";
 
-pub(super) fn router(node: App) -> Router {
+pub(super) fn router(node: SharedNode) -> Router {
     let paths =
         ["/dav", "/dav/", "/dav/{*path}", "/shared/", "/shared/{owner}", "/shared/{owner}/", "/shared/{owner}/{*path}"];
-    let finished = middleware::from_fn_with_state(node.clone(), finished);
-    let trees = paths.into_iter().fold(Router::new(), |router, path| router.route(path, any(answer)));
-    let trees =
-        trees.layer(finished.clone()).layer(middleware::from_fn_with_state((node.clone(), ALLOWED), cors::allow));
+    let finish_layer = middleware::from_fn_with_state(node.clone(), finish_request);
+    let trees = paths.into_iter().fold(Router::new(), |router, path| router.route(path, any(handle)));
+    let trees = trees
+        .layer(finish_layer.clone())
+        .layer(middleware::from_fn_with_state((node.clone(), ALLOWED_METHODS), cors::allow));
     // Windows Explorer probes the root for WebDAV support.
-    Router::new().route("/", options(what_there_is)).layer(finished).merge(trees).with_state(node)
+    Router::new().route("/", options(advertise_capabilities)).layer(finish_layer).merge(trees).with_state(node)
 }
 
-async fn finished(State(node): State<App>, request: Request, next: Next) -> Response {
+async fn finish_request(State(node): State<SharedNode>, request: Request, next: Next) -> Response {
     finish(&node, "webdav", request, |request| next.run(request)).await
 }
 
-async fn what_there_is() -> Response {
+async fn advertise_capabilities() -> Response {
     let mut response = StatusCode::OK.into_response();
     let headers = response.headers_mut();
     headers.insert(HeaderName::from_static("dav"), HeaderValue::from_static("1, 2, 3"));
     headers.insert(HeaderName::from_static("ms-author-via"), HeaderValue::from_static("DAV"));
-    headers.insert(header::ALLOW, HeaderValue::from_static(ALLOWED));
+    headers.insert(header::ALLOW, HeaderValue::from_static(ALLOWED_METHODS));
     response
 }
 
-async fn answer(State(node): State<App>, request: Request) -> Response {
+async fn handle(State(node): State<SharedNode>, request: Request) -> Response {
     let (mut parts, body) = request.into_parts();
     let class = match parts.method.as_str() {
-        "OPTIONS" => return what_there_is().await,
-        "GET" | "HEAD" => Class::Reads,
-        "PROPFIND" => Class::Listings,
-        "PUT" | "COPY" => Class::Uploads,
-        _ => Class::Writes,
+        "OPTIONS" => return advertise_capabilities().await,
+        "GET" | "HEAD" => RequestClass::Reads,
+        "PROPFIND" => RequestClass::Listings,
+        "PUT" | "COPY" => RequestClass::Uploads,
+        _ => RequestClass::Writes,
     };
-    let in_hand = match node.shedding.begin(class, user(&node, &parts)).await {
-        Ok(in_hand) => in_hand,
-        Err(refused) => {
+    let in_flight = match node.shedding.begin(class, local_user_id(&node, &parts)).await {
+        Ok(in_flight) => in_flight,
+        Err(error) => {
             linger(body, &parts.headers);
-            return HttpError(refused).into_response();
+            return HttpError(error).into_response();
         }
     };
-    if let Some(in_hand) = &in_hand {
-        parts.extensions.insert(in_hand.claim());
+    if let Some(in_flight) = &in_flight {
+        parts.extensions.insert(in_flight.claim());
     }
-    dispatch(&node, parts, body, in_hand).await.unwrap_or_else(IntoResponse::into_response)
+    dispatch(&node, parts, body, in_flight).await.unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn dispatch(node: &App, parts: Parts, body: Body, in_hand: Option<InFlightRequest>) -> Answer {
+async fn dispatch(node: &SharedNode, parts: Parts, body: Body, in_flight: Option<InFlightRequest>) -> DavResult {
     let checked = async {
-        let caller = sent(node, &parts.headers, &parts.extensions)?;
+        let caller = request_caller(node, &parts.headers, &parts.extensions)?;
         if !matches!(parts.method.as_str(), "GET" | "HEAD" | "PROPFIND") {
             request::check_change(&parts)?;
         }
-        let place = Place::of(parts.uri.path())?.resolved(&caller).await?;
-        let (caller, shown) = conditions::check(caller, &place, &parts.headers).await?;
-        Ok::<_, Refusal>((caller, place, shown))
+        let resource = DavPath::of(parts.uri.path())?.resolved(&caller).await?;
+        let (caller, conditions) = conditions::check(caller, &resource, &parts.headers).await?;
+        Ok::<_, DavError>((caller, resource, conditions))
     };
-    let (caller, place, shown) = match checked.await {
+    let (caller, resource, conditions) = match checked.await {
         Ok(checked) => checked,
         Err(refusal) => {
             linger(body, &parts.headers);
@@ -105,30 +106,30 @@ async fn dispatch(node: &App, parts: Parts, body: Body, in_hand: Option<InFlight
         }
     };
     match parts.method.as_str() {
-        "GET" | "HEAD" => change::read(&caller, &place, parts).await,
-        "PUT" => write::put(&caller, &place, &parts, body, &shown).await,
+        "GET" | "HEAD" => change::read(&caller, &resource, parts).await,
+        "PUT" => write::put(&caller, &resource, &parts, body, &conditions).await,
         "PROPFIND" => {
-            let wanted = xml::wanted(&body::text(node, &parts, body).await?)?;
-            listing::list(caller, place, request::depth(&parts.headers)?, wanted).await
+            let requested = xml::parse_propfind(&body::text(node, &parts, body).await?)?;
+            listing::list(caller, resource, request::depth(&parts.headers)?, requested).await
         }
         "PROPPATCH" => {
             let changes = xml::changes(&body::text(node, &parts, body).await?)?;
-            properties::set(&caller, &place, changes, &parts.headers, &shown).await
+            properties::set(&caller, &resource, changes, &parts.headers, &conditions).await
         }
-        "LOCK" => locks::lock(&caller, &place, &parts, body, &shown).await,
+        "LOCK" => locks::lock(&caller, &resource, &parts, body, &conditions).await,
         method @ ("MKCOL" | "DELETE" | "COPY" | "MOVE" | "UNLOCK") => {
-            body::none(node, &parts, body).await?;
+            body::require_empty(node, &parts, body).await?;
             match method {
-                "MKCOL" => change::make(&caller, &place, &parts.headers, &shown).await,
-                "DELETE" => change::delete(&caller, &place, &parts.headers, &shown).await,
-                "COPY" => change::copy(caller, place, &parts, &shown, in_hand).await,
-                "MOVE" => change::rename(&caller, &place, &parts, &shown).await,
-                _ => locks::unlock(&caller, &place, &parts.headers, &shown).await,
+                "MKCOL" => change::mkcol(&caller, &resource, &parts.headers, &conditions).await,
+                "DELETE" => change::delete(&caller, &resource, &parts.headers, &conditions).await,
+                "COPY" => change::copy(caller, resource, &parts, &conditions, in_flight).await,
+                "MOVE" => change::rename(&caller, &resource, &parts, &conditions).await,
+                _ => locks::unlock(&caller, &resource, &parts.headers, &conditions).await,
             }
         }
         _ => {
             linger(body, &parts.headers);
-            Err(Refusal::method(ALLOWED))
+            Err(DavError::method_not_allowed(ALLOWED_METHODS))
         }
     }
 }

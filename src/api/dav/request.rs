@@ -3,25 +3,25 @@
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 
-use super::error::Refusal;
-use super::url::{Place, split};
+use super::error::DavError;
+use super::url::{DavPath, split};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_protocol::problem::Code;
 
-/// The value of the `Depth` header: how many levels below an entry a request covers.
+/// The value of the `DavDepth` header: how many levels below an entry a request covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Depth {
+pub(super) enum DavDepth {
     Zero,
     One,
     Infinity,
 }
 
-/// Parses the `Depth` header. The default is infinity.
-pub(super) fn depth(headers: &HeaderMap) -> ApiResult<Depth> {
+/// Parses the `DavDepth` header. The default is infinity.
+pub(super) fn depth(headers: &HeaderMap) -> ApiResult<DavDepth> {
     match headers.get("depth").map(|value| value.as_bytes().to_ascii_lowercase()).as_deref() {
-        None | Some(b"infinity") => Ok(Depth::Infinity),
-        Some(b"0") => Ok(Depth::Zero),
-        Some(b"1") => Ok(Depth::One),
+        None | Some(b"infinity") => Ok(DavDepth::Infinity),
+        Some(b"0") => Ok(DavDepth::Zero),
+        Some(b"1") => Ok(DavDepth::One),
         Some(_) => Err(ApiError::invalid("the Depth header must be 0, 1 or infinity")),
     }
 }
@@ -40,7 +40,7 @@ pub(super) fn check_change(parts: &Parts) -> ApiResult<()> {
     if parts.uri.query().is_some() {
         return Err(ApiError::invalid("a WebDAV URL cannot have a query: encode a ? in a name as %3F"));
     }
-    if parts.headers.get("x-http-method-override").is_some_and(|named| named != parts.method.as_str()) {
+    if parts.headers.get("x-http-method-override").is_some_and(|value| value != parts.method.as_str()) {
         return Err(ApiError::invalid("X-HTTP-Method-Override is not supported: use the method directly"));
     }
     let is_repeated = |name: &&str| parts.headers.get_all(*name).iter().nth(1).is_some();
@@ -51,11 +51,11 @@ pub(super) fn check_change(parts: &Parts) -> ApiResult<()> {
 }
 
 /// Parses the `Destination` header of a COPY or MOVE.
-pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
-    let named = parts.headers.get("destination").filter(|value| !value.is_empty());
-    let named =
-        named.ok_or_else(|| ApiError::invalid("the Destination header is missing: send the destination URL in it"))?;
-    let url = std::str::from_utf8(named.as_bytes()).map_err(|_| {
+pub(super) fn destination(parts: &Parts) -> Result<DavPath, DavError> {
+    let value = parts.headers.get("destination").filter(|value| !value.is_empty());
+    let value =
+        value.ok_or_else(|| ApiError::invalid("the Destination header is missing: send the destination URL in it"))?;
+    let url = std::str::from_utf8(value.as_bytes()).map_err(|_| {
         ApiError::invalid("the Destination header is not UTF-8: percent-encode the UTF-8 bytes of names")
     })?;
     if url.contains(['?', '#']) {
@@ -65,9 +65,9 @@ pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
     let (origin, path) = split(url);
     if let Some((scheme, authority)) = origin {
         let host = parts.headers.get(header::HOST).and_then(|host| host.to_str().ok());
-        let called = parts.uri.authority().map(axum::http::uri::Authority::as_str).or(host).unwrap_or("");
-        if !same_host(called, authority, scheme) {
-            return Err(Refusal::new(
+        let request_host = parts.uri.authority().map(axum::http::uri::Authority::as_str).or(host).unwrap_or("");
+        if !same_host(request_host, authority, scheme) {
+            return Err(DavError::new(
                 StatusCode::BAD_GATEWAY,
                 Code::InvalidRequest,
                 "the destination is on another host than the request: use the same host name (a proxy must preserve \
@@ -75,16 +75,17 @@ pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
             ));
         }
     }
-    Ok(Place::of(path)?)
+    Ok(DavPath::of(path)?)
 }
 
 /// Whether two authorities have the same host and port. Schemes are not compared, because a proxy may have changed the
 /// request's.
-fn same_host(called: &str, named: &str, scheme: &str) -> bool {
+fn same_host(request_host: &str, destination_host: &str, scheme: &str) -> bool {
     let parse = |authority: &str| url::Url::parse(&format!("{scheme}://{authority}")).ok();
-    match (parse(called), parse(named)) {
-        (Some(called), Some(named)) => {
-            called.host() == named.host() && called.port_or_known_default() == named.port_or_known_default()
+    match (parse(request_host), parse(destination_host)) {
+        (Some(request_host), Some(destination_host)) => {
+            request_host.host() == destination_host.host()
+                && request_host.port_or_known_default() == destination_host.port_or_known_default()
         }
         _ => false,
     }
@@ -98,15 +99,15 @@ mod tests {
     use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
-    fn a_destination_is_at_the_host_that_was_called() {
+    fn destination_must_match_request_host() {
         let of = |host: &str, destination: &str| {
             let request = Request::builder().uri("/dav/a").header("host", host).header("destination", destination);
             destination_of(request.body(()).expect("a request").into_parts().0)
         };
-        fn destination_of(parts: Parts) -> Option<Place> {
+        fn destination_of(parts: Parts) -> Option<DavPath> {
             destination(&parts).ok()
         }
-        let place = Place::of("/dav/b c").ok();
+        let place = DavPath::of("/dav/b c").ok();
         assert!(place.is_some());
         for (host, destination) in [
             ("node1:7400", "http://node1:7400/dav/b%20c"),
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_that_are_bent() {
+    fn fuzz_dav_headers() {
         try_bytes(&["http://node1:7400/dav/b%20c", "infinity", "/shared/ann/a", "T"], |bytes| {
             let Ok(value) = axum::http::HeaderValue::from_bytes(bytes) else { return };
             let request = Request::builder().uri("/dav/a").header("host", "node1:7400");

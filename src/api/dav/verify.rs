@@ -11,26 +11,27 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use s3s::crypto::{Checksum as _, Md5, Sha1, Sha256};
 
-use crate::http::routing::content_length;
+use crate::http::write_routing::content_length;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_protocol::problem::Code;
 
 /// The headers in which Finder and ownCloud clients announce the length of the file.
-const LENGTHS: [&str; 2] = ["X-Expected-Entity-Length", "OC-Total-Length"];
+const LENGTH_HEADERS: [&str; 2] = ["X-Expected-Entity-Length", "OC-Total-Length"];
 /// Maximum checksums per request. Each costs a pass over the body.
 const MAX_CHECKSUMS: usize = 8;
-/// The modulus of Adler-32 (RFC 1950, section 8.2), and the most bytes that can be summed in 32 bits between two reductions.
+/// The modulus of Adler-32 (RFC 1950, section 8.2), and the most bytes that can be summed in 32 bits between two
+/// reductions.
 const ADLER_MODULUS: u32 = 65_521;
 const ADLER_RUN: usize = 5552;
 
-enum Hasher {
+enum OcChecksumHasher {
     Md5(Md5),
     Sha1(Sha1),
     Sha256(Sha256),
     Adler32 { low: u32, high: u32 },
 }
 
-impl Hasher {
+impl OcChecksumHasher {
     fn named(name: &str) -> Option<Self> {
         Some(match name.to_ascii_lowercase().as_str() {
             "md5" => Self::Md5(Md5::new()),
@@ -68,25 +69,25 @@ impl Hasher {
     }
 }
 
-struct Checksum {
-    hasher: Hasher,
+struct OcChecksum {
+    hasher: OcChecksumHasher,
     expected: Vec<u8>,
 }
 
 /// The length and checksums that the headers of a PUT declare for its body.
-pub(super) struct Claims {
+pub(super) struct BodyClaims {
     /// In bytes.
     pub(super) length: Option<u64>,
-    checksums: Vec<Checksum>,
+    checksums: Vec<OcChecksum>,
 }
 
-impl Claims {
+impl BodyClaims {
     /// # Errors
     /// When a header is malformed, names only unknown algorithms, or contradicts another.
     pub(super) fn of(headers: &HeaderMap) -> ApiResult<Self> {
         let values = |name: &'static str| headers.get_all(name).iter().map(|value| value.to_str().unwrap_or("").trim());
         let mut claims = Self { length: content_length(headers), checksums: Vec::new() };
-        for name in LENGTHS {
+        for name in LENGTH_HEADERS {
             for value in values(name) {
                 let length = value.parse().ok().filter(|length| claims.length.is_none_or(|known| known == *length));
                 claims.length = Some(length.ok_or_else(|| wrong_length(name))?);
@@ -107,10 +108,10 @@ impl Claims {
         };
         let before = self.checksums.len();
         for (algorithm, value) in list.split([' ', ',']).filter_map(|member| member.split_once(':')) {
-            let Some(hasher) = Hasher::named(algorithm) else { continue };
+            let Some(hasher) = OcChecksumHasher::named(algorithm) else { continue };
             // An Adler-32 comes without its leading zeros.
             let expected = hex::decode(format!("{value:0>8}")).map_err(|_| invalid())?;
-            self.checksums.push(Checksum { hasher, expected });
+            self.checksums.push(OcChecksum { hasher, expected });
         }
         if self.checksums.len() == before || self.checksums.len() > MAX_CHECKSUMS {
             return Err(invalid());
@@ -124,15 +125,15 @@ fn wrong_length(header: &str) -> ApiError {
 }
 
 /// A body that ends with an error unless it matches its [`BodyClaims`].
-pub(super) struct Verified<S> {
+pub(super) struct VerifiedDavBody<S> {
     body: S,
-    claims: Claims,
+    claims: BodyClaims,
     received: u64,
     mismatch: Option<ApiError>,
 }
 
-impl<S> Verified<S> {
-    pub(super) const fn new(body: S, claims: Claims) -> Self {
+impl<S> VerifiedDavBody<S> {
+    pub(super) const fn new(body: S, claims: BodyClaims) -> Self {
         Self { body, claims, received: 0, mismatch: None }
     }
 
@@ -142,17 +143,17 @@ impl<S> Verified<S> {
     }
 
     /// Processes the next chunk, or `None` at the end of the body.
-    fn check(&mut self, piece: Option<&Bytes>) -> ApiResult<()> {
-        self.received += piece.map_or(0, |bytes| bytes.len() as u64);
-        let is_wrong = |length: u64| self.received > length || (piece.is_none() && self.received < length);
+    fn check(&mut self, chunk: Option<&Bytes>) -> ApiResult<()> {
+        self.received += chunk.map_or(0, |bytes| bytes.len() as u64);
+        let is_wrong = |length: u64| self.received > length || (chunk.is_none() && self.received < length);
         if self.claims.length.is_some_and(is_wrong) {
             return Err(wrong_length("the request's headers"));
         }
-        if let Some(bytes) = piece {
+        if let Some(bytes) = chunk {
             self.claims.checksums.iter_mut().for_each(|checksum| checksum.hasher.update(bytes));
             return Ok(());
         }
-        for Checksum { hasher, expected } in self.claims.checksums.drain(..) {
+        for OcChecksum { hasher, expected } in self.claims.checksums.drain(..) {
             if hasher.finish() != expected {
                 let detail = "the body does not match OC-Checksum, and nothing was stored: send it again";
                 return Err(ApiError::new(Code::ChecksumMismatch, detail));
@@ -162,16 +163,16 @@ impl<S> Verified<S> {
     }
 }
 
-impl<S: Stream<Item = Result<Bytes, String>> + Unpin> Stream for Verified<S> {
+impl<S: Stream<Item = Result<Bytes, String>> + Unpin> Stream for VerifiedDavBody<S> {
     type Item = Result<Bytes, String>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         if let Some(mismatch) = &self.mismatch {
             return Poll::Ready(Some(Err(mismatch.detail.clone())));
         }
-        let piece = ready!(self.body.poll_next_unpin(cx)).transpose()?;
-        Poll::Ready(match self.check(piece.as_ref()) {
-            Ok(()) => piece.map(Ok),
+        let chunk = ready!(self.body.poll_next_unpin(cx)).transpose()?;
+        Poll::Ready(match self.check(chunk.as_ref()) {
+            Ok(()) => chunk.map(Ok),
             Err(mismatch) => Some(Err(self.mismatch.insert(mismatch).detail.clone())),
         })
     }
@@ -186,9 +187,9 @@ mod tests {
 
     async fn accepts(name: &'static str, value: &str, body: &[u8]) -> bool {
         let headers = HeaderMap::from_iter([(HeaderName::from_static(name), value.parse().expect("a header value"))]);
-        let Ok(claims) = Claims::of(&headers) else { return false };
-        let pieces: Vec<_> = body.chunks(7000).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();
-        Verified::new(stream::iter(pieces), claims).try_collect::<Vec<_>>().await.is_ok()
+        let Ok(claims) = BodyClaims::of(&headers) else { return false };
+        let pieces: Vec<_> = body.chunks(7000).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
+        VerifiedDavBody::new(stream::iter(pieces), claims).try_collect::<Vec<_>>().await.is_ok()
     }
 
     #[tokio::test]

@@ -6,42 +6,49 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::IntoResponse;
 
 use super::change::check_parent;
-use super::conditions::Shown;
-use super::error::{Answer, Refusal};
-use super::url::Place;
-use super::verify::{Claims, Verified};
-use crate::headers::condition::{ETag, Expected};
+use super::conditions::MatchedConditions;
+use super::error::{DavError, DavResult};
+use super::url::DavPath;
+use super::verify::{BodyClaims, VerifiedDavBody};
+use crate::headers::condition::{ETag, ExpectedEntry};
 use crate::headers::dates::mtime;
-use crate::http::body::{check_codings, content_type, told};
-use crate::http::digests::Digests;
+use crate::http::body::{check_codings, content_type, with_string_errors};
+use crate::http::digests::RequestDigests;
 use crate::http::linger::linger;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::{Described, Length, Storing, Target};
+use ringmaster_directory::service::files::{ContentMetadata, DeclaredLength, StoreRequest, StoreTarget};
 use ringmaster_domain::Version;
 use ringmaster_protocol::api::MTIME;
 use ringmaster_protocol::problem::Code;
 
-/// Request headers with which a client sends only a part of a file. Storing that part as the file would destroy the rest.
-const PARTIAL: [&str; 4] = ["Content-Range", "Range", "X-Update-Range", "OC-Chunked"];
+/// Request headers with which a client sends only a part of a file. Storing that part as the file would destroy the
+/// rest.
+const PARTIAL_WRITE_HEADERS: [&str; 4] = ["Content-Range", "Range", "X-Update-Range", "OC-Chunked"];
 
 /// Creates a file, or replaces an existing file with its next version, in one commit.
-pub(super) async fn put(caller: &Caller, place: &Place, parts: &Parts, body: Body, shown: &Shown) -> Answer {
-    let (storing, described, claims, digests) = match read_head(caller, place, &parts.headers, shown).await {
+pub(super) async fn put(
+    caller: &Caller,
+    path: &DavPath,
+    parts: &Parts,
+    body: Body,
+    matched: &MatchedConditions,
+) -> DavResult {
+    let (request, metadata, claims, digests) = match parse_headers(caller, path, &parts.headers, matched).await {
         Ok(read) => read,
-        Err(refusal) => {
+        Err(error) => {
             linger(body, &parts.headers);
-            return Err(refusal);
+            return Err(error);
         }
     };
-    let expects_absent = matches!(storing.target, Target::New(_));
-    let mut stream = Verified::new(digests.check(told(body.into_data_stream())), claims);
-    let stored = match caller.store(storing, described, &mut stream).await {
+    let expects_absent = matches!(request.target, StoreTarget::New(_));
+    let mut stream = VerifiedDavBody::new(digests.check(with_string_errors(body.into_data_stream())), claims);
+    let stored = match caller.store(request, metadata, &mut stream).await {
         Ok(stored) => stored,
         Err(error) => {
             let (rest, mismatch) = stream.into_parts();
             linger(Body::from_stream(rest), &parts.headers);
-            return Err(refused(mismatch.unwrap_or_else(|| digests.explain(error)), expects_absent));
+            return Err(to_dav_error(mismatch.unwrap_or_else(|| digests.explain(error)), expects_absent));
         }
     };
     let version = stored.content.as_ref().map_or(Version(1), |content| content.version);
@@ -55,28 +62,28 @@ pub(super) async fn put(caller: &Caller, place: &Place, parts: &Parts, body: Bod
     Ok(response)
 }
 
-async fn read_head(
+async fn parse_headers(
     caller: &Caller,
-    place: &Place,
+    path: &DavPath,
     headers: &HeaderMap,
-    shown: &Shown,
-) -> Result<(Storing, Described, Claims, Digests), Refusal> {
+    matched: &MatchedConditions,
+) -> Result<(StoreRequest, ContentMetadata, BodyClaims, RequestDigests), DavError> {
     check_codings(headers)?;
-    if let Some(name) = PARTIAL.into_iter().find(|name| headers.contains_key(*name)) {
+    if let Some(name) = PARTIAL_WRITE_HEADERS.into_iter().find(|name| headers.contains_key(*name)) {
         return Err(ApiError::invalid(format!("partial writes are not supported ({name}): send the whole file")).into());
     }
-    let (claims, digests) = (Claims::of(headers)?, Digests::of(headers)?);
-    check_parent(caller, place).await?;
-    let target = shown.expected(caller, place, headers).await?.target(place.at(), shown.proof_of_file());
-    let length = claims.length.map_or(Length::Unknown, Length::Known);
-    let described = Described::changed_at(content_type(headers)?, mtime(headers));
-    Ok((Storing { target, length, digest: digests.sha256() }, described, claims, digests))
+    let (claims, digests) = (BodyClaims::of(headers)?, RequestDigests::of(headers)?);
+    check_parent(caller, path).await?;
+    let target = matched.expected(caller, path, headers).await?.target(path.at(), matched.proof_of_file());
+    let length = claims.length.map_or(DeclaredLength::Unknown, DeclaredLength::Known);
+    let metadata = ContentMetadata::with_mtime(content_type(headers)?, mtime(headers));
+    Ok((StoreRequest { target, length, digest: digests.sha256() }, metadata, claims, digests))
 }
 
-fn refused(error: ApiError, expects_absent: bool) -> Refusal {
+fn to_dav_error(error: ApiError, expects_absent: bool) -> DavError {
     if expects_absent && error.code == Code::AlreadyExists {
-        return Expected::failed().into();
+        return ExpectedEntry::failed().into();
     }
     // The target is a directory.
-    Refusal::of(error, Code::AlreadyExists, StatusCode::METHOD_NOT_ALLOWED)
+    DavError::remap(error, Code::AlreadyExists, StatusCode::METHOD_NOT_ALLOWED)
 }

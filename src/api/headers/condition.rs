@@ -10,7 +10,7 @@ use std::fmt;
 use http::HeaderMap;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH, IF_RANGE};
 
-pub(crate) use change::Expected;
+pub(crate) use change::ExpectedEntry;
 use ringmaster_domain::{FileId, Version};
 
 /// More tags in one list than any client has reason to send.
@@ -31,15 +31,15 @@ impl fmt::Display for ETag {
 
 /// A tag as a client sent it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Tag {
+pub(crate) struct ClientETag {
     pub(crate) weak: bool,
     /// The text between the quotes.
     pub(crate) opaque: String,
 }
 
-impl Tag {
+impl ClientETag {
     /// Compares with `current` by the weak comparison: `W/"1"` and `"1"` are equal.
-    fn names(&self, current: ETag) -> bool {
+    fn matches_weakly(&self, current: ETag) -> bool {
         self.parsed() == Some(current)
     }
 
@@ -53,28 +53,28 @@ impl Tag {
 
 /// The value of `If-Match` or `If-None-Match`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Tags {
+pub(crate) enum ETagCondition {
     /// `*`
     Any,
-    List(Vec<Tag>),
+    List(Vec<ClientETag>),
 }
 
 /// A malformed conditional header. It is rejected, not ignored, because the client relies on it to prevent some
 /// requests.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the {0} header is not valid: send * or a list of entity tags in double quotes")]
-pub(crate) struct BadCondition(pub(crate) &'static str);
+pub(crate) struct InvalidConditionHeader(pub(crate) &'static str);
 
 /// The conditions of one request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Conditions {
-    pub(crate) if_match: Option<Tags>,
-    pub(crate) if_none_match: Option<Tags>,
+pub(crate) struct RequestConditions {
+    pub(crate) if_match: Option<ETagCondition>,
+    pub(crate) if_none_match: Option<ETagCondition>,
 }
 
 /// The result of evaluating a request's conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum ConditionOutcome {
     Proceed,
     /// 304, for `GET` and `HEAD`.
     NotModified,
@@ -82,12 +82,12 @@ pub(crate) enum Verdict {
     Failed,
 }
 
-impl Conditions {
+impl RequestConditions {
     /// Parses the ETag conditions. The `dates` module handles date conditions.
     ///
     /// # Errors
     /// When a header is not valid.
-    pub(crate) fn of(headers: &HeaderMap) -> Result<Self, BadCondition> {
+    pub(crate) fn of(headers: &HeaderMap) -> Result<Self, InvalidConditionHeader> {
         Ok(Self {
             if_match: tags(headers, &IF_MATCH, "If-Match")?,
             if_none_match: tags(headers, &IF_NONE_MATCH, "If-None-Match")?,
@@ -96,26 +96,26 @@ impl Conditions {
 
     /// Evaluates the conditions in the order of RFC 9110, section 13.2.2. `current` is `None` if the file does not
     /// exist. `is_read` is true for `GET` and `HEAD`.
-    pub(crate) fn verdict(&self, current: Option<ETag>, reads: bool) -> Verdict {
-        let strong = |tag: &Tag| !tag.weak && current.is_some_and(|current| tag.names(current));
-        let weak = |tag: &Tag| current.is_some_and(|current| tag.names(current));
+    pub(crate) fn evaluate(&self, current: Option<ETag>, is_read: bool) -> ConditionOutcome {
+        let strong = |tag: &ClientETag| !tag.weak && current.is_some_and(|current| tag.matches_weakly(current));
+        let weak = |tag: &ClientETag| current.is_some_and(|current| tag.matches_weakly(current));
         let matches = match &self.if_match {
             None => true,
-            Some(Tags::Any) => current.is_some(),
-            Some(Tags::List(list)) => list.iter().any(strong),
+            Some(ETagCondition::Any) => current.is_some(),
+            Some(ETagCondition::List(list)) => list.iter().any(strong),
         };
         if !matches {
-            return Verdict::Failed;
+            return ConditionOutcome::Failed;
         }
         let excluded = match &self.if_none_match {
             None => false,
-            Some(Tags::Any) => current.is_some(),
-            Some(Tags::List(list)) => list.iter().any(weak),
+            Some(ETagCondition::Any) => current.is_some(),
+            Some(ETagCondition::List(list)) => list.iter().any(weak),
         };
-        match (excluded, reads) {
-            (false, _) => Verdict::Proceed,
-            (true, true) => Verdict::NotModified,
-            (true, false) => Verdict::Failed,
+        match (excluded, is_read) {
+            (false, _) => ConditionOutcome::Proceed,
+            (true, true) => ConditionOutcome::NotModified,
+            (true, false) => ConditionOutcome::Failed,
         }
     }
 }
@@ -131,7 +131,11 @@ pub(crate) fn range_applies(headers: &HeaderMap, current: ETag) -> bool {
     }
 }
 
-fn tags(headers: &HeaderMap, name: &HeaderName, spelled: &'static str) -> Result<Option<Tags>, BadCondition> {
+fn tags(
+    headers: &HeaderMap,
+    name: &HeaderName,
+    display_name: &'static str,
+) -> Result<Option<ETagCondition>, InvalidConditionHeader> {
     let mut lines = headers.get_all(name).iter().peekable();
     if lines.peek().is_none() {
         return Ok(None);
@@ -144,20 +148,20 @@ fn tags(headers: &HeaderMap, name: &HeaderName, spelled: &'static str) -> Result
         if line == "*" {
             any = true;
         } else {
-            list(line, &mut found).ok_or(BadCondition(spelled))?;
+            list(line, &mut found).ok_or(InvalidConditionHeader(display_name))?;
         }
     }
     match (any, found.is_empty()) {
-        (true, true) => Ok(Some(Tags::Any)),
-        (false, _) => Ok(Some(Tags::List(found))),
-        (true, false) => Err(BadCondition(spelled)),
+        (true, true) => Ok(Some(ETagCondition::Any)),
+        (false, _) => Ok(Some(ETagCondition::List(found))),
+        (true, false) => Err(InvalidConditionHeader(display_name)),
     }
 }
 
 /// Reads `#entity-tag`. A comma may stand inside the quotes, so the list cannot just be split.
 ///
 /// A word without quotes is read as if it had them: Joplin sends `If-None-Match: JoplinIgnore-1` with every change.
-fn list(mut rest: &str, into: &mut Vec<Tag>) -> Option<()> {
+fn list(mut rest: &str, into: &mut Vec<ClientETag>) -> Option<()> {
     loop {
         rest = rest.trim_start_matches([' ', '\t', ',']);
         if rest.is_empty() {
@@ -177,7 +181,7 @@ fn list(mut rest: &str, into: &mut Vec<Tag>) -> Option<()> {
         if !valid || into.len() >= MAX_TAGS || !(rest.is_empty() || rest.starts_with(',')) {
             return None;
         }
-        into.push(Tag { weak, opaque: opaque.to_owned() });
+        into.push(ClientETag { weak, opaque: opaque.to_owned() });
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use axum::http::{HeaderMap, header};
 
-use super::condition::Verdict;
+use super::condition::ConditionOutcome;
 use ringmaster_domain::WallTime;
 use ringmaster_protocol::api::MTIME;
 
@@ -15,15 +15,15 @@ const LAST_SECOND: u64 = 253_402_300_799;
 /// Returns the modification time that the client sent. A malformed value is ignored, because it does not affect the
 /// content.
 pub(crate) fn mtime(headers: &HeaderMap) -> Option<WallTime> {
-    headers.get(MTIME).and_then(|value| read_seconds(value.to_str().ok()?))
+    headers.get(MTIME).and_then(|value| parse_seconds(value.to_str().ok()?))
 }
 
 /// Parses seconds since the Unix epoch, with an optional fraction.
-pub(crate) fn read_seconds(text: &str) -> Option<WallTime> {
+pub(crate) fn parse_seconds(text: &str) -> Option<WallTime> {
     let (seconds, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
-    let thousandths: String = fraction.chars().chain("000".chars()).take(3).collect();
-    let (seconds, thousandths): (u64, u64) = (seconds.parse().ok()?, thousandths.parse().ok()?);
-    seconds.checked_mul(1000)?.checked_add(thousandths).map(WallTime)
+    let millis: String = fraction.chars().chain("000".chars()).take(3).collect();
+    let (seconds, millis): (u64, u64) = (seconds.parse().ok()?, millis.parse().ok()?);
+    seconds.checked_mul(1000)?.checked_add(millis).map(WallTime)
 }
 
 /// The value of `Last-Modified`.
@@ -33,21 +33,26 @@ pub(crate) fn http_date(at: WallTime) -> String {
 
 /// Evaluates the date conditions of a read. `by_tag` is the outcome of its ETag conditions. An invalid date is ignored,
 /// as the RFC requires.
-pub(crate) fn verdict(headers: &HeaderMap, by_tag: Verdict, modified_at: WallTime) -> Verdict {
+pub(crate) fn evaluate(headers: &HeaderMap, by_tag: ConditionOutcome, modified_at: WallTime) -> ConditionOutcome {
     let date = |name| headers.get(name).and_then(|value| parse(value.to_str().ok()?));
     let changed_since = |seconds: u64| modified_at.0 / 1000 > seconds;
-    if by_tag != Verdict::Proceed {
+    if by_tag != ConditionOutcome::Proceed {
         return by_tag;
     }
     if !headers.contains_key(header::IF_MATCH) && date(header::IF_UNMODIFIED_SINCE).is_some_and(changed_since) {
-        return Verdict::Failed;
+        return ConditionOutcome::Failed;
     }
     // Only the same date shows that the client has these bytes: moving an older file onto a name sets the date back.
     let unchanged = date(header::IF_MODIFIED_SINCE) == Some(modified_at.0 / 1000);
-    if !headers.contains_key(header::IF_NONE_MATCH) && unchanged { Verdict::NotModified } else { Verdict::Proceed }
+    if !headers.contains_key(header::IF_NONE_MATCH) && unchanged {
+        ConditionOutcome::NotModified
+    } else {
+        ConditionOutcome::Proceed
+    }
 }
 
-/// The date of `If-Unmodified-Since` in seconds since the Unix epoch. An invalid date is ignored (RFC 9110, section 13.1.4).
+/// The date of `If-Unmodified-Since` in seconds since the Unix epoch. An invalid date is ignored (RFC 9110, section
+/// 13.1.4).
 pub(crate) fn unmodified_since(headers: &HeaderMap) -> Option<u64> {
     parse(headers.get(header::IF_UNMODIFIED_SINCE)?.to_str().ok()?)
 }
@@ -66,13 +71,13 @@ mod tests {
     const AT: WallTime = WallTime(784_111_777_999);
     const DATE: &str = "Sun, 06 Nov 1994 08:49:37 GMT";
 
-    fn of(pairs: &[(HeaderName, &str)], by_tag: Verdict) -> Verdict {
+    fn of(pairs: &[(HeaderName, &str)], by_tag: ConditionOutcome) -> ConditionOutcome {
         let pairs = pairs.iter().map(|(name, value)| (name.clone(), value.parse().expect("a value")));
-        verdict(&pairs.collect(), by_tag, AT)
+        evaluate(&pairs.collect(), by_tag, AT)
     }
 
     #[test]
-    fn a_date_is_told_and_read_in_whole_seconds() {
+    fn dates_have_second_precision() {
         assert_eq!(http_date(AT), DATE);
         assert_eq!(parse(DATE), Some(784_111_777));
         assert_eq!(parse("Sunday, 06-Nov-94 08:49:37 GMT"), Some(784_111_777));
@@ -81,37 +86,46 @@ mod tests {
 
     #[test]
     fn seconds_are_read_with_and_without_a_fraction() {
-        assert_eq!(read_seconds("12"), Some(WallTime(12_000)));
-        assert_eq!(read_seconds(" 12.5"), Some(WallTime(12_500)));
-        assert_eq!(read_seconds("12.123456789"), Some(WallTime(12_123)));
+        assert_eq!(parse_seconds("12"), Some(WallTime(12_000)));
+        assert_eq!(parse_seconds(" 12.5"), Some(WallTime(12_500)));
+        assert_eq!(parse_seconds("12.123456789"), Some(WallTime(12_123)));
         for text in ["", "now", "-1", "1e9", "99999999999999999999", "1.x"] {
-            assert_eq!(read_seconds(text), None, "{text}");
+            assert_eq!(parse_seconds(text), None, "{text}");
         }
     }
 
     #[test]
-    fn conditions_by_date_give_way_to_those_by_tag() {
+    fn etag_conditions_override_date_conditions() {
         use header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
         let before = "Sun, 06 Nov 1994 08:49:36 GMT";
-        assert_eq!(of(&[], Verdict::Proceed), Verdict::Proceed);
-        assert_eq!(of(&[(IF_MODIFIED_SINCE, DATE)], Verdict::Proceed), Verdict::NotModified);
-        assert_eq!(of(&[(IF_MODIFIED_SINCE, before)], Verdict::Proceed), Verdict::Proceed);
-        assert_eq!(of(&[(IF_MODIFIED_SINCE, "Sun, 06 Nov 1994 08:49:38 GMT")], Verdict::Proceed), Verdict::Proceed);
-        assert_eq!(of(&[(IF_MODIFIED_SINCE, "yesterday")], Verdict::Proceed), Verdict::Proceed);
-        assert_eq!(of(&[(IF_MODIFIED_SINCE, DATE), (IF_NONE_MATCH, "\"1-1\"")], Verdict::Proceed), Verdict::Proceed);
-        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, before)], Verdict::Proceed), Verdict::Failed);
-        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, DATE)], Verdict::Proceed), Verdict::Proceed);
-        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, before), (IF_MATCH, "*")], Verdict::Proceed), Verdict::Proceed);
-        assert_eq!(of(&[(IF_MODIFIED_SINCE, before)], Verdict::NotModified), Verdict::NotModified);
+        assert_eq!(of(&[], ConditionOutcome::Proceed), ConditionOutcome::Proceed);
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, DATE)], ConditionOutcome::Proceed), ConditionOutcome::NotModified);
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, before)], ConditionOutcome::Proceed), ConditionOutcome::Proceed);
+        assert_eq!(
+            of(&[(IF_MODIFIED_SINCE, "Sun, 06 Nov 1994 08:49:38 GMT")], ConditionOutcome::Proceed),
+            ConditionOutcome::Proceed
+        );
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, "yesterday")], ConditionOutcome::Proceed), ConditionOutcome::Proceed);
+        assert_eq!(
+            of(&[(IF_MODIFIED_SINCE, DATE), (IF_NONE_MATCH, "\"1-1\"")], ConditionOutcome::Proceed),
+            ConditionOutcome::Proceed
+        );
+        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, before)], ConditionOutcome::Proceed), ConditionOutcome::Failed);
+        assert_eq!(of(&[(IF_UNMODIFIED_SINCE, DATE)], ConditionOutcome::Proceed), ConditionOutcome::Proceed);
+        assert_eq!(
+            of(&[(IF_UNMODIFIED_SINCE, before), (IF_MATCH, "*")], ConditionOutcome::Proceed),
+            ConditionOutcome::Proceed
+        );
+        assert_eq!(of(&[(IF_MODIFIED_SINCE, before)], ConditionOutcome::NotModified), ConditionOutcome::NotModified);
     }
 
     #[test]
-    fn dates_that_are_bent() {
+    fn fuzz_dates() {
         ringmaster_testkit::fuzz::try_text(&[DATE, "12.5", "Fri, 31 Dec 9999 23:59:59 GMT"], |text| {
             if let Some(at) = parse(text) {
                 assert_eq!(parse(&http_date(WallTime(at * 1000))), Some(at));
             }
-            drop(read_seconds(text).map(http_date));
+            drop(parse_seconds(text).map(http_date));
         });
     }
 }

@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use ringmaster_protocol::range::ByteRange;
+use ringmaster_protocol::range::HttpByteRange;
 
 /// The bytes of a file to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum RangeSelection {
     /// The entire file, with 200.
-    Whole,
+    Full,
     /// These bytes, with 206. Never empty.
     Part(Range<u64>),
     /// The range is outside the file: 416 with `Content-Range: bytes */size`.
@@ -20,11 +20,11 @@ pub(crate) enum Wanted {
 /// A header that is invalid, uses another unit than bytes, or has several ranges is ignored, as RFC 9110 allows, and
 /// the entire file is sent. Multipart responses are not worth supporting: clients that resume or read in parallel send
 /// one range at a time.
-pub(crate) fn wanted(header: &str, size: u64) -> Wanted {
-    match ByteRange::of_header(header) {
-        None => Wanted::Whole,
-        Some(ByteRange::Last(1..)) if size == 0 => Wanted::Whole,
-        Some(range) => range.within(size).map_or(Wanted::Unsatisfiable, Wanted::Part),
+pub(crate) fn select_range(header: &str, size: u64) -> RangeSelection {
+    match HttpByteRange::of_header(header) {
+        None => RangeSelection::Full,
+        Some(HttpByteRange::Last(1..)) if size == 0 => RangeSelection::Full,
+        Some(range) => range.within(size).map_or(RangeSelection::Unsatisfiable, RangeSelection::Part),
     }
 }
 
@@ -60,8 +60,8 @@ mod tests {
             ("bytes=-99999999999999999999999999", 0..100),
             ("bytes=18446744073709551615-", 0..0),
         ] {
-            let expected = if part.is_empty() { Wanted::Unsatisfiable } else { Wanted::Part(part) };
-            assert_eq!(wanted(header, 100), expected, "{header}");
+            let expected = if part.is_empty() { RangeSelection::Unsatisfiable } else { RangeSelection::Part(part) };
+            assert_eq!(select_range(header, 100), expected, "{header}");
         }
     }
 
@@ -70,12 +70,12 @@ mod tests {
         for (header, size) in
             [("bytes=100-", 100), ("bytes=100-200", 100), ("bytes=-0", 100), ("bytes=0-", 0), ("bytes=0-0", 0)]
         {
-            assert_eq!(wanted(header, size), Wanted::Unsatisfiable, "{header}");
+            assert_eq!(select_range(header, size), RangeSelection::Unsatisfiable, "{header}");
         }
     }
 
     #[test]
-    fn what_is_not_one_valid_range_gives_the_whole_file() {
+    fn ignores_invalid_or_multiple_ranges() {
         for header in [
             "",
             "bytes",
@@ -93,27 +93,27 @@ mod tests {
             "bytes=0x1-2",
             "0-5",
         ] {
-            assert_eq!(wanted(header, 100), Wanted::Whole, "{header}");
+            assert_eq!(select_range(header, 100), RangeSelection::Full, "{header}");
         }
-        assert_eq!(wanted("bytes=-5", 0), Wanted::Whole, "the last five bytes of nothing are nothing");
+        assert_eq!(select_range("bytes=-5", 0), RangeSelection::Full, "the last five bytes of nothing are nothing");
     }
 
     #[test]
-    fn the_answer_names_the_part() {
+    fn formats_content_range() {
         assert_eq!(content_range(&(10..20), 100), "bytes 10-19/100");
         assert_eq!(unsatisfied_range(100), "bytes */100");
     }
 
     #[test]
-    fn ranges_that_are_bent() {
+    fn fuzz_ranges() {
         ringmaster_testkit::fuzz::try_text(
             &["bytes=0-9", "bytes=-5", "bytes=3-", "bytes=0-18446744073709551615"],
             |text| {
                 for size in [0, 1, 100, u64::MAX] {
-                    if let Wanted::Part(range) = wanted(text, size) {
+                    if let RangeSelection::Part(range) = select_range(text, size) {
                         assert!(range.start < range.end && range.end <= size);
                         let written = format!("bytes={}-{}", range.start, range.end - 1);
-                        assert_eq!(wanted(&written, size), Wanted::Part(range));
+                        assert_eq!(select_range(&written, size), RangeSelection::Part(range));
                     }
                 }
             },

@@ -6,32 +6,32 @@ use std::time::Duration;
 use axum::Json as Body;
 use axum::http::StatusCode;
 
-use super::request::{Json, Keyed, Query};
+use super::request::{Json, KeyedCaller, Query};
 use super::view;
 use crate::error::HttpResult;
 use ringmaster_directory::error::ApiError;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::terms::{Policy, SignupMode};
-use ringmaster_domain::{PolicyAsked, ServerId};
-use ringmaster_protocol::api::{SecretChange, ServerInfo};
+use ringmaster_domain::{PolicyUpdate, ServerId};
+use ringmaster_protocol::api::{SecretRotationInfo, ServerInfo};
 use ringmaster_protocol::{accounts, admin};
 
 pub(crate) async fn policy(caller: Caller) -> HttpResult<Body<admin::FullPolicy>> {
-    let (policy, held_up) = caller.policy().await?;
-    Ok(Body(shown(&policy, held_up)))
+    let (policy, blocked) = caller.policy().await?;
+    Ok(Body(policy_json(&policy, blocked)))
 }
 
 /// Responds with the current policy, because a retried request may have changed nothing.
 pub(crate) async fn set_policy(
-    Keyed(caller): Keyed,
+    KeyedCaller(caller): KeyedCaller,
     Json(change): Json<admin::FullPolicyChange>,
 ) -> HttpResult<Body<admin::FullPolicy>> {
-    caller.set_policy(asked(&change)).await?;
+    caller.set_policy(policy_update(&change)).await?;
     policy(caller).await
 }
 
-fn shown(policy: &Policy, held_up: Option<String>) -> admin::FullPolicy {
-    let base = admin::Policy {
+fn policy_json(policy: &Policy, blocked: Option<String>) -> admin::FullPolicy {
+    let base = admin::PolicyResponse {
         copies: policy.copies,
         garbage_linger_ms: policy.garbage_linger_ms,
         garbage_grace_ms: policy.garbage_grace_ms,
@@ -46,18 +46,18 @@ fn shown(policy: &Policy, held_up: Option<String>) -> admin::FullPolicy {
         quota_files: policy.quota_files,
         extent_bytes: policy.extent_bytes,
         part_min_bytes: policy.part_min_bytes,
-        signup_mode: shown_mode(policy.signup()),
+        signup_mode: mode_to_json(policy.signup()),
         audit_ms: policy.kept_audit_ms(),
         audit_bytes: policy.kept_audit_bytes(),
         audit_files: policy.audit_files,
-        held_up,
+        held_up: blocked,
     };
     admin::FullPolicy::new(base, policy.min_copies.unwrap_or(1), policy.quarantine_ms())
 }
 
-fn asked(full: &admin::FullPolicyChange) -> PolicyAsked {
+fn policy_update(full: &admin::FullPolicyChange) -> PolicyUpdate {
     let change = &full.base;
-    PolicyAsked {
+    PolicyUpdate {
         copies: change.copies,
         garbage_linger_ms: change.garbage_linger_ms,
         garbage_grace_ms: change.garbage_grace_ms,
@@ -72,7 +72,7 @@ fn asked(full: &admin::FullPolicyChange) -> PolicyAsked {
         quota_files: change.quota_files,
         extent_bytes: change.extent_bytes,
         part_min_bytes: change.part_min_bytes,
-        signup_mode: change.signup_mode.map(read_mode),
+        signup_mode: change.signup_mode.map(mode_from_json),
         audit_ms: change.audit_ms,
         audit_bytes: change.audit_bytes,
         audit_files: change.audit_files,
@@ -81,68 +81,81 @@ fn asked(full: &admin::FullPolicyChange) -> PolicyAsked {
     }
 }
 
-fn shown_mode(mode: SignupMode) -> accounts::SignupMode {
+fn mode_to_json(mode: SignupMode) -> accounts::SignupModeName {
     match mode {
-        SignupMode::Open => accounts::SignupMode::Open,
-        SignupMode::Invite => accounts::SignupMode::Invite,
-        SignupMode::Closed => accounts::SignupMode::Closed,
+        SignupMode::Open => accounts::SignupModeName::Open,
+        SignupMode::Invite => accounts::SignupModeName::Invite,
+        SignupMode::Closed => accounts::SignupModeName::Closed,
     }
 }
 
-fn read_mode(mode: accounts::SignupMode) -> SignupMode {
+fn mode_from_json(mode: accounts::SignupModeName) -> SignupMode {
     match mode {
-        accounts::SignupMode::Open => SignupMode::Open,
-        accounts::SignupMode::Invite => SignupMode::Invite,
-        accounts::SignupMode::Closed => SignupMode::Closed,
+        accounts::SignupModeName::Open => SignupMode::Open,
+        accounts::SignupModeName::Invite => SignupMode::Invite,
+        accounts::SignupModeName::Closed => SignupMode::Closed,
     }
 }
 
-pub(crate) async fn drain(Keyed(caller): Keyed, Json(asked): Json<admin::Drain>) -> HttpResult<Body<ServerInfo>> {
-    Ok(Body(caller.drain(ServerId(asked.server_id), asked.cancel).await?))
+pub(crate) async fn drain(
+    KeyedCaller(caller): KeyedCaller,
+    Json(request): Json<admin::DrainRequest>,
+) -> HttpResult<Body<ServerInfo>> {
+    Ok(Body(caller.drain(ServerId(request.server_id), request.cancel).await?))
 }
 
-pub(crate) async fn restart(Keyed(caller): Keyed, Json(asked): Json<admin::Restart>) -> HttpResult<Body<ServerInfo>> {
-    let within = Some(Duration::from_millis(asked.within_ms)).filter(|within| !within.is_zero());
-    Ok(Body(caller.await_return(ServerId(asked.server_id), within).await?))
+pub(crate) async fn restart(
+    KeyedCaller(caller): KeyedCaller,
+    Json(request): Json<admin::RestartRequest>,
+) -> HttpResult<Body<ServerInfo>> {
+    let within = Some(Duration::from_millis(request.within_ms)).filter(|within| !within.is_zero());
+    Ok(Body(caller.await_return(ServerId(request.server_id), within).await?))
 }
 
 /// Takes no idempotency key: a retry gets the error that the server no longer exists.
-pub(crate) async fn remove(caller: Caller, Json(asked): Json<admin::Remove>) -> HttpResult<StatusCode> {
-    caller.remove_server(ServerId(asked.server_id)).await?;
+pub(crate) async fn remove(caller: Caller, Json(request): Json<admin::RemoveServerRequest>) -> HttpResult<StatusCode> {
+    caller.remove_server(ServerId(request.server_id)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(crate) async fn rebalance(Keyed(caller): Keyed, Json(asked): Json<admin::Rebalance>) -> HttpResult<StatusCode> {
-    caller.rebalance(asked.stop).await?;
+pub(crate) async fn rebalance(
+    KeyedCaller(caller): KeyedCaller,
+    Json(request): Json<admin::RebalanceRequest>,
+) -> HttpResult<StatusCode> {
+    caller.rebalance(request.stop).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(crate) async fn scrub(caller: Caller, Json(asked): Json<admin::Scrub>) -> HttpResult<Body<admin::Scrubbing>> {
-    Ok(Body(caller.scrub(asked.server_id.map(ServerId)).await?))
+pub(crate) async fn scrub(
+    caller: Caller,
+    Json(request): Json<admin::ScrubRequest>,
+) -> HttpResult<Body<admin::ScrubResponse>> {
+    Ok(Body(caller.scrub(request.server_id.map(ServerId)).await?))
 }
 
-pub(crate) async fn secret_change(caller: Caller) -> HttpResult<Body<SecretChange>> {
+pub(crate) async fn secret_change(caller: Caller) -> HttpResult<Body<SecretRotationInfo>> {
     Ok(Body(caller.secret_change().await?))
 }
 
-pub(crate) async fn change_secret(Keyed(caller): Keyed) -> HttpResult<Body<SecretChange>> {
+pub(crate) async fn change_secret(KeyedCaller(caller): KeyedCaller) -> HttpResult<Body<SecretRotationInfo>> {
     Ok(Body(caller.change_secret().await?))
 }
 
 pub(crate) async fn ring_plan(
     caller: Caller,
-    Query(asked): Query<admin::RingPlanQuery>,
+    Query(query): Query<admin::RingPlanQuery>,
 ) -> HttpResult<Body<admin::RingPlan>> {
-    let ids = asked.without.split(',').map(|id| id.trim().parse().map(ServerId));
-    let away = ids.collect::<Result<BTreeSet<_>, _>>();
-    let away = away.map_err(|_| ApiError::invalid("`without` must be a list of file server ids, such as 2,5"))?;
-    Ok(Body(caller.ring_plan(away, asked.cursor).await?))
+    let ids = query.without.split(',').map(|id| id.trim().parse().map(ServerId));
+    let excluded = ids.collect::<Result<BTreeSet<_>, _>>();
+    let excluded =
+        excluded.map_err(|_| ApiError::invalid("`without` must be a list of file server ids, such as 2,5"))?;
+    Ok(Body(caller.ring_plan(excluded, query.cursor).await?))
 }
 
-pub(crate) async fn make_join_token(
+pub(crate) async fn create_join_token(
     caller: Caller,
-    Json(asked): Json<admin::JoinTokenAsked>,
-) -> HttpResult<Body<admin::JoinTokenMade>> {
-    let made = caller.make_join_token(asked.ttl_ms, asked.replace).await?;
-    Ok(Body(admin::JoinTokenMade { token: made.token, expires_at: view::time(made.expires_at) }))
+    Json(request): Json<admin::JoinTokenRequest>,
+) -> HttpResult<Body<admin::JoinTokenResponse>> {
+    let issued = caller.create_join_token(request.ttl_ms, request.replace).await?;
+    Ok(Body(admin::JoinTokenResponse { token: issued.token, expires_at: view::time(issued.expires_at) }))
 }

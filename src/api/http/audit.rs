@@ -7,13 +7,13 @@ use super::view;
 use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query;
-use ringmaster_protocol::accounts::{Audit, AuditEntry, AuditQuery, AuditReport};
+use ringmaster_protocol::accounts::{AuditEntry, AuditEntryList, AuditQuery, AuditReport};
 
 const DEFAULT_PAGE: u32 = 100;
 
-pub(crate) async fn audit(caller: Caller, Query(asked): Query<AuditQuery>) -> HttpResult<Body<AuditReport>> {
-    let limit = usize::try_from(asked.limit.unwrap_or(DEFAULT_PAGE)).unwrap_or(usize::MAX);
-    let page = caller.audit(asked.from.unwrap_or_default(), limit).await?;
+pub(crate) async fn audit(caller: Caller, Query(params): Query<AuditQuery>) -> HttpResult<Body<AuditReport>> {
+    let limit = usize::try_from(params.limit.unwrap_or(DEFAULT_PAGE)).unwrap_or(usize::MAX);
+    let page = caller.audit(params.from.unwrap_or_default(), limit).await?;
     let entry = |stat: query::AuditStat| AuditEntry {
         number: stat.number,
         at: view::time(stat.row.wall),
@@ -24,6 +24,6 @@ pub(crate) async fn audit(caller: Caller, Query(asked): Query<AuditQuery>) -> Ht
         from: stat.row.from,
         hash: stat.hash.to_string(),
     };
-    let audit = Audit { entries: page.rows.into_iter().map(entry).collect(), next: page.next };
+    let audit = AuditEntryList { entries: page.rows.into_iter().map(entry).collect(), next: page.next };
     Ok(Body(AuditReport::new(audit, page.paths)))
 }

@@ -4,22 +4,22 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap, header};
 
-use super::App;
+use super::SharedNode;
 use crate::caller_of;
 use crate::error::HttpError;
 use crate::headers::basic;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::service::caller::{Caller, Proof};
+use ringmaster_directory::service::caller::{Caller, CallerCredential};
 use ringmaster_domain::UserId;
 use ringmaster_protocol::problem::Code;
-use ringmaster_trust::Proven;
+use ringmaster_trust::AuthenticatedPeer;
 
 impl FromRequestParts<ApiState> for Caller {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
-        Ok(sent(node, &parts.headers, &parts.extensions)?)
+        Ok(request_caller(node, &parts.headers, &parts.extensions)?)
     }
 }
 
@@ -27,31 +27,31 @@ impl FromRequestParts<ApiState> for Caller {
 ///
 /// # Errors
 /// When the request has neither a login token nor an access key.
-pub(crate) fn sent(node: &App, headers: &HeaderMap, extensions: &Extensions) -> ApiResult<Caller> {
+pub(crate) fn request_caller(node: &SharedNode, headers: &HeaderMap, extensions: &Extensions) -> ApiResult<Caller> {
     let proof = proof(headers).ok_or_else(no_token)??;
     Ok(caller_of(node, proof, headers, extensions))
 }
 
 /// Returns the request's user, according to this node's local state only.
-pub(crate) async fn user(node: &App, parts: &Parts) -> Option<UserId> {
-    sent(node, &parts.headers, &parts.extensions).ok()?.known_here().await.ok()
+pub(crate) async fn local_user_id(node: &SharedNode, parts: &Parts) -> Option<UserId> {
+    request_caller(node, &parts.headers, &parts.extensions).ok()?.authenticate_locally().await.ok()
 }
 
 /// Authenticates the sender. Called before a body is read beyond the limit for unauthenticated clients.
-pub(crate) async fn sender_is_known(node: &App, parts: &Parts) -> ApiResult<()> {
-    if parts.extensions.get::<Proven>().is_some() {
+pub(crate) async fn authenticate_sender(node: &SharedNode, parts: &Parts) -> ApiResult<()> {
+    if parts.extensions.get::<AuthenticatedPeer>().is_some() {
         return Ok(());
     }
-    sent(node, &parts.headers, &parts.extensions)?.is_known().await
+    request_caller(node, &parts.headers, &parts.extensions)?.authenticate().await
 }
 
-fn proof(headers: &HeaderMap) -> Option<ApiResult<Proof>> {
+fn proof(headers: &HeaderMap) -> Option<ApiResult<CallerCredential>> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
-    let (scheme, shown) = value.split_once(' ')?;
+    let (scheme, encoded) = value.split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {
-        return Some(Ok(Proof::token(shown.trim())));
+        return Some(Ok(CallerCredential::token(encoded.trim())));
     }
-    scheme.eq_ignore_ascii_case("basic").then(|| basic::key(shown).ok_or_else(no_key))
+    scheme.eq_ignore_ascii_case("basic").then(|| basic::key(encoded).ok_or_else(no_key))
 }
 
 fn no_token() -> ApiError {

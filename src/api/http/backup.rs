@@ -10,15 +10,15 @@ use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::{BlobId, HoldId};
-use ringmaster_protocol::admin::{BlobOfBackup, Hold, Release};
+use ringmaster_protocol::admin::{BackupBlobQuery, HoldRequest, ReleaseHoldRequest};
 
-pub(crate) async fn hold(caller: Caller, Json(asked): Json<Hold>) -> HttpResult<StatusCode> {
-    caller.hold(hold_id(&asked.hold_id)?, asked.ttl_ms, asked.renew).await?;
+pub(crate) async fn hold(caller: Caller, Json(request): Json<HoldRequest>) -> HttpResult<StatusCode> {
+    caller.hold(hold_id(&request.hold_id)?, request.ttl_ms, request.renew).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(crate) async fn release(caller: Caller, Json(asked): Json<Release>) -> HttpResult<StatusCode> {
-    caller.release(hold_id(&asked.hold_id)?).await?;
+pub(crate) async fn release(caller: Caller, Json(request): Json<ReleaseHoldRequest>) -> HttpResult<StatusCode> {
+    caller.release(hold_id(&request.hold_id)?).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -31,16 +31,16 @@ pub(crate) async fn index(caller: Caller) -> HttpResult<Response> {
     Ok(octets(Body::from_stream(caller.backup_index().await?)))
 }
 
-pub(crate) async fn blob(caller: Caller, Query(asked): Query<BlobOfBackup>) -> HttpResult<Response> {
-    let blob_id = BlobId::parse(&asked.blob_id)
+pub(crate) async fn blob(caller: Caller, Query(request): Query<BackupBlobQuery>) -> HttpResult<Response> {
+    let blob_id = BlobId::parse(&request.blob_id)
         .ok_or_else(|| ApiError::invalid("blob_id must be 32 lower-case hexadecimal digits: take it from the index"))?;
-    let left = asked
+    let remaining = request
         .size
-        .checked_sub(asked.offset)
+        .checked_sub(request.offset)
         .ok_or_else(|| ApiError::invalid("the offset is beyond the end: omit it to read from the start"))?;
-    let bytes = caller.backup_blob(blob_id, asked.offset..asked.size).await?;
+    let bytes = caller.backup_blob(blob_id, request.offset..request.size).await?;
     let mut response = octets(bytes.map_or_else(Body::empty, Body::from_stream));
-    response.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(left));
+    response.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(remaining));
     Ok(response)
 }
 

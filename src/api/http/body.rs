@@ -15,24 +15,24 @@ use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 
-use super::linger::Lingering;
+use super::linger::DrainOnDropBody;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// The default content type. It also replaces the form type, which `curl --data-binary` and `wget --post-file` send for
 /// any file.
-const OCTETS: &str = "application/octet-stream";
-const FORM: &str = "application/x-www-form-urlencoded";
+const OCTET_STREAM: &str = "application/octet-stream";
+const FORM_URLENCODED: &str = "application/x-www-form-urlencoded";
 /// Maximum bytes of a form outside its file field. File bytes that the parser reads ahead, before it finds the field,
 /// count too.
-const MOST_AROUND: usize = 4 << 20;
+const MAX_FORM_OVERHEAD: usize = 4 << 20;
 /// Maximum fields before the file field. Each costs as much as a small request.
-const MOST_FIELDS: u32 = 100;
+const MAX_FIELDS: u32 = 100;
 
 /// The content type under which a raw body is stored.
 pub(crate) fn content_type(headers: &HeaderMap) -> ApiResult<String> {
-    let Some(value) = headers.get(header::CONTENT_TYPE) else { return Ok(OCTETS.to_owned()) };
+    let Some(value) = headers.get(header::CONTENT_TYPE) else { return Ok(OCTET_STREAM.to_owned()) };
     let text = value.to_str().map_err(|_| ApiError::invalid("the Content-Type must be plain ASCII"))?;
     checked_content_type(text)
 }
@@ -44,7 +44,7 @@ pub(crate) fn checked_content_type(text: &str) -> ApiResult<String> {
     if text.len() > 255 {
         return Err(ApiError::invalid("the Content-Type is longer than 255 bytes: send a shorter one"));
     }
-    Ok(if text.is_empty() || text.starts_with(FORM) { OCTETS.to_owned() } else { text.to_owned() })
+    Ok(if text.is_empty() || text.starts_with(FORM_URLENCODED) { OCTET_STREAM.to_owned() } else { text.to_owned() })
 }
 
 pub(crate) fn is_multipart(headers: &HeaderMap) -> bool {
@@ -55,24 +55,24 @@ pub(crate) fn is_multipart(headers: &HeaderMap) -> bool {
 /// The file field of a multipart form, as a stream.
 pub(crate) struct MultipartFile {
     pub(crate) content_type: String,
-    pub(crate) bytes: ReceiverStream,
+    pub(crate) bytes: UploadByteStream,
 }
 
 /// The bytes of an upload, with errors as text.
-pub(crate) type ReceiverStream = BoxStream<'static, Result<Bytes, String>>;
+pub(crate) type UploadByteStream = BoxStream<'static, Result<Bytes, String>>;
 
 /// Opens a multipart body at its field named `file`. The stream ends only when the form does, so a form that is
 /// truncated after its file is an error. The consumer limits the file's size.
 pub(crate) async fn multipart_file(parts: Parts, body: Body) -> ApiResult<MultipartFile> {
     let in_file = Arc::new(AtomicBool::new(false));
-    let body = told(Lingering::new(body, &parts.headers));
-    let mut request = Request::from_parts(parts, Body::from_stream(bounded_head(body, in_file.clone())));
+    let body = with_string_errors(DrainOnDropBody::new(body, &parts.headers));
+    let mut request = Request::from_parts(parts, Body::from_stream(limit_overhead(body, in_file.clone())));
     DefaultBodyLimit::disable().apply(&mut request);
     let form = Multipart::from_request(request, &()).await.map_err(|error| form_error(error.body_text()))?;
     let (head, found) = tokio::sync::oneshot::channel();
     let (sender, receiver) = tokio::sync::mpsc::channel(2);
     // A field borrows its form, so one task owns both. The task ends when the request drops the receiver.
-    task::spawn(feed(form, in_file, head, sender));
+    task::spawn(forward_file(form, in_file, head, sender));
     let content_type = found.await.map_err(ApiError::internal)??;
     let bytes = futures_util::stream::unfold(receiver, |mut receiver| async move {
         receiver.recv().await.map(|item| (item, receiver))
@@ -81,7 +81,7 @@ pub(crate) async fn multipart_file(parts: Parts, body: Body) -> ApiResult<Multip
     Ok(MultipartFile { content_type, bytes: bytes.boxed() })
 }
 
-async fn feed(
+async fn forward_file(
     mut form: Multipart,
     in_file: Arc<AtomicBool>,
     head: oneshot::Sender<ApiResult<String>>,
@@ -91,7 +91,7 @@ async fn feed(
     let mut file = loop {
         match form.next_field().await {
             Ok(Some(field)) if field.name() == Some("file") => break field,
-            Ok(Some(_)) if others < MOST_FIELDS => others += 1,
+            Ok(Some(_)) if others < MAX_FIELDS => others += 1,
             Ok(Some(_)) => {
                 let detail = "the form has too many fields before its file: send one field named file, and no other";
                 let _ = head.send(Err(ApiError::invalid(detail)));
@@ -143,16 +143,16 @@ fn check_field_coding(headers: &HeaderMap) -> ApiResult<()> {
 }
 
 /// Limits the bytes before and after the file, because the parser buffers everything except a field's content.
-fn bounded_head(
+fn limit_overhead(
     body: BoxStream<'static, Result<Bytes, String>>,
     in_file: Arc<AtomicBool>,
 ) -> impl Stream<Item = Result<Bytes, String>> + Send + 'static {
-    let mut around = 0;
+    let mut overhead = 0;
     let body = body.map(move |item| {
         let bytes = item?;
         if !in_file.load(Ordering::Relaxed) {
-            around += bytes.len();
-            if around > MOST_AROUND {
+            overhead += bytes.len();
+            if overhead > MAX_FORM_OVERHEAD {
                 return Err(
                     "the form has too much data before or after the file: send the file as the only field".to_owned()
                 );
@@ -160,12 +160,12 @@ fn bounded_head(
         }
         Ok(bytes)
     });
-    body.chain(late_end())
+    body.chain(delayed_end())
 }
 
 /// An empty stream that ends on its second poll. Until multer 3.1 has seen the first boundary, it keeps reading. If the
 /// entire body and its end arrive in that read, it wrongly reports an incomplete form.
-fn late_end() -> impl Stream<Item = Result<Bytes, String>> + Send + 'static {
+fn delayed_end() -> impl Stream<Item = Result<Bytes, String>> + Send + 'static {
     let mut waited = false;
     futures_util::stream::poll_fn(move |cx| {
         if waited {
@@ -206,7 +206,7 @@ pub(crate) fn check_codings(headers: &HeaderMap) -> ApiResult<()> {
 }
 
 /// Converts a body's errors to strings. It needs no timeout, because the listener aborts a stalled body.
-pub(crate) fn told<E: Display + Send + 'static>(
+pub(crate) fn with_string_errors<E: Display + Send + 'static>(
     body: impl Stream<Item = Result<Bytes, E>> + Send + 'static,
 ) -> BoxStream<'static, Result<Bytes, String>> {
     body.map(|item| item.map_err(|error| error.to_string())).fuse().boxed()
@@ -220,7 +220,7 @@ mod tests {
 
     /// The first poll finds no data, and the second returns the entire form.
     #[tokio::test]
-    async fn a_form_that_comes_all_at_once_between_two_looks_is_whole() {
+    async fn accepts_form_arriving_between_two_polls() {
         let form = "--x\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nbytes\r\n--x--\r\n";
         let mut polls = 0;
         let body = futures_util::stream::poll_fn(move |cx| {
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn forms_that_are_bent() {
+    fn fuzz_multipart_forms() {
         let valid = "--x\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n--x\r\nContent-Disposition: form-data; \
                      name=\"file\"\r\nContent-Type: text/plain\r\n\r\nbytes\r\n--x--\r\n";
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");

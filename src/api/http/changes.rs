@@ -13,14 +13,14 @@ use ringmaster_client::request_id;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::MAX_PAGE;
-use ringmaster_domain::rows::{Event, EventKind, EventPlace};
-use ringmaster_protocol::api::{self, FileName, Kind};
-use ringmaster_protocol::changes::{CURSOR_EXPIRED, Change, ChangeType, Changes, MAX_WAIT};
+use ringmaster_domain::rows::{EventKind, EventLocation, FeedEvent};
+use ringmaster_protocol::api::{self, EntryKindName, FileSelector};
+use ringmaster_protocol::changes::{CURSOR_EXPIRED, ChangeInfo, ChangeType, ChangesResponse, MAX_WAIT};
 use ringmaster_protocol::problem::{MEDIA_TYPE, Problem};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Parameters {
+pub(crate) struct ChangeFeedQuery {
     file_id: Option<u64>,
     path: Option<String>,
     owner: Option<String>,
@@ -29,9 +29,9 @@ pub(crate) struct Parameters {
     limit: Option<usize>,
 }
 
-pub(crate) async fn list(caller: Caller, Query(parameters): Query<Parameters>) -> HttpResult<Response> {
-    let Parameters { file_id, path, owner, cursor, wait, limit } = parameters;
-    let file = file_ref(&FileName { file_id, path, owner })?;
+pub(crate) async fn list(caller: Caller, Query(parameters): Query<ChangeFeedQuery>) -> HttpResult<Response> {
+    let ChangeFeedQuery { file_id, path, owner, cursor, wait, limit } = parameters;
+    let file = file_ref(&FileSelector { file_id, path, owner })?;
     let wait = wait.as_deref().map_or(Ok(Duration::ZERO), parse_wait)?;
     let limit = limit.unwrap_or(MAX_PAGE);
     if !(1..=MAX_PAGE).contains(&limit) {
@@ -39,7 +39,7 @@ pub(crate) async fn list(caller: Caller, Query(parameters): Query<Parameters>) -
     }
     let response = caller.changes(file, cursor.as_deref(), wait, limit).await?.map_or_else(expired, |page| {
         let changes = page.events.iter().map(describe).collect();
-        Json(Changes { changes, cursor: page.cursor, more: page.more }).into_response()
+        Json(ChangesResponse { changes, cursor: page.cursor, more: page.more }).into_response()
     });
     Ok(([(header::CACHE_CONTROL, "no-store")], response).into_response())
 }
@@ -63,9 +63,9 @@ fn expired() -> Response {
     (StatusCode::GONE, [(header::CONTENT_TYPE, MEDIA_TYPE)], Json(problem)).into_response()
 }
 
-fn describe(event: &Event) -> Change {
-    let parent = |place: &EventPlace| place.above.last().map(|id| id.0);
-    Change {
+fn describe(event: &FeedEvent) -> ChangeInfo {
+    let parent = |location: &EventLocation| location.above.last().map(|id| id.0);
+    ChangeInfo {
         change: match event.kind {
             EventKind::Created => ChangeType::Created,
             EventKind::Updated => ChangeType::Updated,
@@ -75,13 +75,13 @@ fn describe(event: &Event) -> Change {
             EventKind::Grants => ChangeType::Grants,
         },
         file_id: event.file_id.0,
-        kind: if event.file.is_some() { Kind::File } else { Kind::Directory },
+        kind: if event.file.is_some() { EntryKindName::File } else { EntryKindName::Directory },
         path: event.place.path.to_string(),
         parent_id: parent(&event.place),
         from: event.from.as_ref().map(|from| from.path.to_string()),
         from_parent_id: event.from.as_ref().and_then(parent),
         version: event.file.as_ref().map(|file| file.version.0),
         size: event.file.as_ref().map(|file| file.size),
-        at: api::time(event.at),
+        at: api::format_time(event.at),
     }
 }

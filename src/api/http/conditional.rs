@@ -3,7 +3,7 @@
 use axum::http::HeaderMap;
 
 use super::request::conditions;
-use crate::headers::condition::Expected;
+use crate::headers::condition::ExpectedEntry;
 use crate::headers::dates::unmodified_since;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
@@ -16,9 +16,9 @@ use ringmaster_protocol::problem::Code;
 /// Returns the state that the commit of a REST call requires of `file`.
 ///
 /// # Errors
-/// As for [`expected_dated`]. Also when a condition needs the current entry and the request has an idempotency key: a retry
-/// would see the effect of the first attempt and get a different response.
-pub(crate) async fn expected(caller: &Caller, file: &FileRef, headers: &HeaderMap) -> ApiResult<Expected> {
+/// As for [`expected_dated`]. Also when a condition needs the current entry and the request has an idempotency key: a
+/// retry would see the effect of the first attempt and get a different response.
+pub(crate) async fn expected(caller: &Caller, file: &FileRef, headers: &HeaderMap) -> ApiResult<ExpectedEntry> {
     if headers.contains_key(IDEMPOTENCY_KEY) && conditions(headers)?.expected(unmodified_since(headers)).is_none() {
         return Err(ApiError::invalid(
             "Idempotency-Key cannot be combined with If-Unmodified-Since or with a file's ETag in If-None-Match: send If-Match \
@@ -37,7 +37,7 @@ pub(crate) async fn expected_dated(
     file: &FileRef,
     headers: &HeaderMap,
     last_modified: fn(&Stat) -> WallTime,
-) -> ApiResult<Expected> {
+) -> ApiResult<ExpectedEntry> {
     let (conditions, since) = (conditions(headers)?, unmodified_since(headers));
     if let Some(expected) = conditions.expected(since) {
         return Ok(expected);

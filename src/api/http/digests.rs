@@ -10,25 +10,25 @@ use base64::engine::general_purpose::STANDARD;
 use futures_util::StreamExt;
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA512};
 
-use super::body::ReceiverStream;
+use super::body::UploadByteStream;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_domain::Sha256;
 use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_protocol::problem::Code;
 
 /// Headers that list digests, and what separates an algorithm from its value: RFC 9530 (two), RFC 3230, and tus.
-const LISTS: [(&str, char); 4] =
+const DIGEST_HEADERS: [(&str, char); 4] =
     [("Repr-Digest", '='), ("Content-Digest", '='), ("Digest", '='), ("Upload-Checksum", ' ')];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Algorithm {
+enum BodyDigestAlgorithm {
     Sha256,
     Sha512,
     Sha1,
     Md5,
 }
 
-impl Algorithm {
+impl BodyDigestAlgorithm {
     fn parse(name: &str) -> Option<Self> {
         match name.trim().to_ascii_lowercase().as_str() {
             "sha-256" | "sha256" => Some(Self::Sha256),
@@ -49,23 +49,23 @@ impl Algorithm {
         }
     }
 
-    fn hasher(self) -> Hasher {
-        let sha = |algorithm| Hasher::Sha(Box::new(Context::new(algorithm)));
+    fn hasher(self) -> BodyDigestHasher {
+        let sha = |algorithm| BodyDigestHasher::Sha(Box::new(Context::new(algorithm)));
         match self {
             Self::Sha256 => sha(&SHA256),
             Self::Sha512 => sha(&SHA512),
             Self::Sha1 => sha(&SHA1_FOR_LEGACY_USE_ONLY),
-            Self::Md5 => Hasher::Md5(Md5Hasher::new()),
+            Self::Md5 => BodyDigestHasher::Md5(Md5Hasher::new()),
         }
     }
 }
 
-enum Hasher {
+enum BodyDigestHasher {
     Sha(Box<Context>),
     Md5(Md5Hasher),
 }
 
-impl Hasher {
+impl BodyDigestHasher {
     fn update(&mut self, bytes: &[u8]) {
         match self {
             Self::Sha(context) => context.update(bytes),
@@ -83,13 +83,13 @@ impl Hasher {
 
 /// The digests of one request, at most one for each algorithm.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Digests {
-    expected: Vec<(Algorithm, Vec<u8>)>,
+pub(crate) struct RequestDigests {
+    expected: Vec<(BodyDigestAlgorithm, Vec<u8>)>,
     /// A stream of [`Self::check`] has ended in a mismatch.
     mismatch: Arc<AtomicBool>,
 }
 
-impl Digests {
+impl RequestDigests {
     /// # Errors
     /// When a digest is malformed, two disagree, or a header lists only unsupported algorithms.
     pub(crate) fn of(headers: &HeaderMap) -> ApiResult<Self> {
@@ -97,11 +97,11 @@ impl Digests {
             headers.get_all(name).iter().map(|line| String::from_utf8_lossy(line.as_bytes()).into_owned()).collect()
         };
         let mut digests = Self::default();
-        for (name, separator) in LISTS {
+        for (name, separator) in DIGEST_HEADERS {
             digests.add_list(name, &lines(name).join(","), separator)?;
         }
         for line in lines("Content-MD5").iter().filter(|line| !line.is_empty()) {
-            digests.add("Content-MD5", Algorithm::Md5, line)?;
+            digests.add("Content-MD5", BodyDigestAlgorithm::Md5, line)?;
         }
         Ok(digests)
     }
@@ -117,7 +117,7 @@ impl Digests {
         for member in list.split(',').map(str::trim).filter(|member| !member.is_empty()) {
             let (name, value) = member.split_once(separator).unwrap_or((member, ""));
             listed = true;
-            if let Some(algorithm) = Algorithm::parse(name) {
+            if let Some(algorithm) = BodyDigestAlgorithm::parse(name) {
                 self.add(source, algorithm, value)?;
                 supported = true;
             }
@@ -129,7 +129,7 @@ impl Digests {
         Ok(())
     }
 
-    fn add(&mut self, source: &str, algorithm: Algorithm, text: &str) -> ApiResult<()> {
+    fn add(&mut self, source: &str, algorithm: BodyDigestAlgorithm, text: &str) -> ApiResult<()> {
         let (name, length) = algorithm.description();
         // A structured field has colons around its bytes, and may have parameters after them.
         let text = text.split(';').next().unwrap_or_default().trim().trim_matches(':');
@@ -156,7 +156,7 @@ impl Digests {
 
     /// All digests as the value of a `Repr-Digest` header.
     pub(super) fn to_field(&self) -> String {
-        let member = |(algorithm, digest): &(Algorithm, Vec<u8>)| {
+        let member = |(algorithm, digest): &(BodyDigestAlgorithm, Vec<u8>)| {
             format!("{}=:{}:", algorithm.description().0, STANDARD.encode(digest))
         };
         self.expected.iter().map(member).collect::<Vec<_>>().join(",")
@@ -164,13 +164,13 @@ impl Digests {
 
     /// The digest to pass to the service, which computes the SHA-256 of every file anyway.
     pub(crate) fn sha256(&self) -> Option<Sha256> {
-        let (_, digest) = self.expected.iter().find(|(algorithm, _)| *algorithm == Algorithm::Sha256)?;
+        let (_, digest) = self.expected.iter().find(|(algorithm, _)| *algorithm == BodyDigestAlgorithm::Sha256)?;
         digest.as_slice().try_into().ok().map(Sha256)
     }
 
     /// Verifies all digests of a body that is in memory.
     pub(super) fn verify(&self, body: &[u8]) -> ApiResult<()> {
-        let matches = |(algorithm, digest): &(Algorithm, Vec<u8>)| {
+        let matches = |(algorithm, digest): &(BodyDigestAlgorithm, Vec<u8>)| {
             let mut hasher = algorithm.hasher();
             hasher.update(body);
             hasher.matches(digest)
@@ -178,10 +178,10 @@ impl Digests {
         if self.expected.iter().all(matches) { Ok(()) } else { Err(mismatch()) }
     }
 
-    /// Verifies all digests except [`Self::sha256`] while `body` is read. A mismatch ends the stream with an error, which
-    /// precedes the commit. Pass the service's error through [`Self::explain`].
-    pub(crate) fn check(&self, mut body: ReceiverStream) -> ReceiverStream {
-        let others = self.expected.iter().filter(|(algorithm, _)| *algorithm != Algorithm::Sha256);
+    /// Verifies all digests except [`Self::sha256`] while `body` is read. A mismatch ends the stream with an error,
+    /// which precedes the commit. Pass the service's error through [`Self::explain`].
+    pub(crate) fn check(&self, mut body: UploadByteStream) -> UploadByteStream {
+        let others = self.expected.iter().filter(|(algorithm, _)| *algorithm != BodyDigestAlgorithm::Sha256);
         let mut hashers: Vec<_> = others.map(|(algorithm, digest)| (algorithm.hasher(), digest.clone())).collect();
         if hashers.is_empty() {
             return body;
@@ -220,7 +220,7 @@ mod tests {
     use futures_util::{TryStreamExt, stream};
 
     use super::*;
-    use crate::http::body::told;
+    use crate::http::body::with_string_errors;
 
     // Digests of "abc".
     const MD5: &str = "kAFQmDzST7DWlj99KOF/cg==";
@@ -228,11 +228,11 @@ mod tests {
     const SHA_256: &str = "ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=";
     const SHA_512: &str = "3a81oZNherrMQXNJriBBMRLm+k6JqX6iCp7u5ktV05ohkpkqJ0/BqDa6PCOj/uu9RU1EI2Q86A4qmslPpUyknw==";
 
-    fn of(lines: &[(&'static str, String)]) -> ApiResult<Digests> {
+    fn of(lines: &[(&'static str, String)]) -> ApiResult<RequestDigests> {
         let line = |(name, value): &(&'static str, String)| {
             (HeaderName::from_static(name), HeaderValue::from_str(value).expect("a value"))
         };
-        Digests::of(&lines.iter().map(line).collect())
+        RequestDigests::of(&lines.iter().map(line).collect())
     }
 
     #[test]
@@ -246,7 +246,7 @@ mod tests {
             ("upload-checksum", format!("sha1 {SHA1}")),
         ] {
             let sent = of(std::slice::from_ref(&line)).expect("it is valid");
-            let mut carried = Digests::default();
+            let mut carried = RequestDigests::default();
             carried.add_field(&sent.to_field()).expect("its own field");
             for digests in [sent, carried] {
                 assert!(digests.verify(b"abc").is_ok(), "{line:?}");
@@ -272,20 +272,20 @@ mod tests {
     async fn a_mismatch_ends_the_stream_with_an_error() {
         for (last, matches) in [("c", true), ("d", false)] {
             let digests = of(&[("content-md5", MD5.to_owned())]).expect("it is valid");
-            let body = told(stream::iter(["ab", last].map(|text| Ok::<_, String>(Bytes::from(text)))));
+            let body = with_string_errors(stream::iter(["ab", last].map(|text| Ok::<_, String>(Bytes::from(text)))));
             assert_eq!(digests.check(body).try_collect::<Vec<_>>().await.is_ok(), matches);
             assert_eq!(digests.explain(ApiError::invalid("broken")).code != Code::ChecksumMismatch, matches);
         }
     }
 
     #[test]
-    fn survives_malformed_lists() {
+    fn fuzz_lists() {
         ringmaster_testkit::fuzz::try_text(
             &["sha-256=:ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=:, md5=::"],
             |text| {
-                let mut digests = Digests::default();
+                let mut digests = RequestDigests::default();
                 if digests.add_field(text).is_ok() {
-                    Digests::default().add_field(&digests.to_field()).expect("its own field");
+                    RequestDigests::default().add_field(&digests.to_field()).expect("its own field");
                 }
             },
         );

@@ -5,21 +5,21 @@ use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use tokio::time::Instant;
 
-use super::auth::sent;
-use super::linger::Expectation;
+use super::auth::request_caller;
+use super::linger::ContinueTracker;
 use crate::error::HttpError;
 use ringmaster_client::request_id::in_request;
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::metrics::requests::{ANSWERED_WITHIN, Asked};
+use ringmaster_directory::metrics::requests::{REQUEST_DEADLINE, RequestLabels};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_listener::Origin;
+use ringmaster_listener::ClientOrigin;
 use ringmaster_protocol::api::REQUEST_ID;
 use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
 use ringmaster_protocol::ticket::Ticket;
-use ringmaster_trust::Proven;
+use ringmaster_trust::AuthenticatedPeer;
 
 /// The path prefix of public links.
-const LINK: &str = "/link/";
+const LINK_PREFIX: &str = "/link/";
 
 /// The default `Retry-After` in seconds, for a missing leader or an overloaded node. An election takes about one
 /// second.
@@ -42,48 +42,48 @@ const METHODS: [&str; 14] = [
     "UNLOCK",
 ];
 /// Paths that need no authentication.
-const STRANGERS_CALLS: [&str; 9] =
+const PUBLIC_PATHS: [&str; 9] =
     ["/signup", "/login", "/oidc/begin", "/oidc/callback", "/oidc/login", "/healthz", "/readyz", "/", "/join"];
 
-/// Assigns the request's id and deadline, counts it under `api`, and turns an error into a problem document. This is the only
-/// place where a failed request is logged.
+/// Assigns the request's id and deadline, counts it under `api`, and turns an error into a problem document. This is
+/// the only place where a failed request is logged.
 pub(crate) async fn finish<F: Future<Output = Response>>(
-    node: &super::App,
+    node: &super::SharedNode,
     api: &'static str,
     mut request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
-    let begun = Instant::now();
-    let asked = Asked { door: api, call: call(&request) };
+    let started = Instant::now();
+    let labels = RequestLabels { door: api, call: call_label(&request) };
     let id = request_id(&request).unwrap_or_else(|| hex::encode(node.clock.random::<8>()));
     let method = request.method().clone();
-    let moves_bytes = moves_bytes(&request);
+    let is_transfer = is_transfer(&request);
     // The rest of a link's path is a credential, so it must not be logged.
     let path = request.uri().path();
-    let route = if path.starts_with(LINK) { LINK } else { path }.to_owned();
-    let origin = request.extensions().get::<Origin>().copied();
+    let route = if path.starts_with(LINK_PREFIX) { LINK_PREFIX } else { path }.to_owned();
+    let origin = request.extensions().get::<ClientOrigin>().copied();
     let (from, https) =
         (origin.map(|origin| tracing::field::display(origin.address)), origin.and_then(|origin| origin.https));
     let span = tracing::info_span!(
         "request", request_id = %id, node_id = %node.node_id, method = %method, route = %route, from, https
     );
-    let asker = Asker::of(node, &request);
-    let expectation = Expectation::watch(&mut request);
+    let auth_check = DeferredAuthCheck::of(node, &request);
+    let expectation = ContinueTracker::watch(&mut request);
     let mut response = {
         use tracing::Instrument as _;
-        let answer = in_request(&id, next(request).instrument(span.clone()));
-        if moves_bytes {
-            answer.await
+        let handled = in_request(&id, next(request).instrument(span.clone()));
+        if is_transfer {
+            handled.await
         } else {
-            match tokio::time::timeout(ANSWERED_WITHIN, answer).await {
-                Ok(answer) => answer,
-                Err(_) => HttpError(late(&method)).into_response(),
+            match tokio::time::timeout(REQUEST_DEADLINE, handled).await {
+                Ok(handled) => handled,
+                Err(_) => HttpError(timeout_error(&method)).into_response(),
             }
         }
     };
     let code = response.extensions().get::<HttpError>().map(|HttpError(error)| error.code);
     if matches!(code, Some(Code::InvalidRequest | Code::InvalidPath))
-        && let Some(error) = asker.refuses_stranger().await
+        && let Some(error) = auth_check.auth_error().await
     {
         response = HttpError(error).into_response();
     }
@@ -107,8 +107,8 @@ pub(crate) async fn finish<F: Future<Output = Response>>(
             tracing::debug!(code, cause, "request rejected");
         }
     }
-    expectation.settle(&mut response);
-    node.count(asked, response.status().as_u16(), begun.elapsed());
+    expectation.close_if_unread(&mut response);
+    node.count_request(labels, response.status().as_u16(), started.elapsed());
     // Browsers must not interpret another content type as HTML.
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     if let Ok(value) = HeaderValue::from_str(&id) {
@@ -118,7 +118,7 @@ pub(crate) async fn finish<F: Future<Output = Response>>(
 }
 
 /// Returns the request's metric label: its method and route, or `other` if either is unknown.
-fn call(request: &Request) -> String {
+fn call_label(request: &Request) -> String {
     let method = request.method().as_str();
     match request.extensions().get::<MatchedPath>() {
         Some(path) if METHODS.contains(&method) => format!("{method} {}", path.as_str()),
@@ -128,13 +128,13 @@ fn call(request: &Request) -> String {
 
 /// Whether the request's duration depends on the amount of data or on the number of files to copy. All other requests
 /// have a deadline.
-fn moves_bytes(request: &Request) -> bool {
+fn is_transfer(request: &Request) -> bool {
     let (method, path) = (request.method(), request.uri().path());
     if path.starts_with("/dav") || path.starts_with("/shared/") {
         return matches!(method.as_str(), "GET" | "PUT" | "COPY");
     }
     path.starts_with("/uploads")
-        || path.starts_with(LINK)
+        || path.starts_with(LINK_PREFIX)
         || matches!(path, "/patch" | "/fs/draft/patch" | "/fs/read" | "/admin/lost/refill")
         // A long poll has its own deadline.
         || path == "/changes"
@@ -146,33 +146,34 @@ fn moves_bytes(request: &Request) -> bool {
 
 /// Authenticates the sender of an invalid request, so that only authenticated clients see validation errors. Handlers
 /// validate their input first, because one state read both authenticates the caller and serves the request.
-struct Asker(Option<ApiResult<Caller>>);
+struct DeferredAuthCheck(Option<ApiResult<Caller>>);
 
-impl Asker {
+impl DeferredAuthCheck {
     /// The check is skipped for public paths, and for tickets and links, which carry their own credentials.
-    fn of(node: &super::App, request: &Request) -> Self {
+    fn of(node: &super::SharedNode, request: &Request) -> Self {
         let uri = request.uri();
         // The TLS handshake has already authenticated a member.
-        let is_member = request.extensions().get::<Proven>().is_some();
-        let is_proof = Ticket::find_in(uri.query().unwrap_or("")).is_some() || uri.path().starts_with(LINK);
-        if is_member || is_proof || STRANGERS_CALLS.contains(&uri.path()) {
+        let is_member = request.extensions().get::<AuthenticatedPeer>().is_some();
+        let has_url_credential =
+            Ticket::find_in(uri.query().unwrap_or("")).is_some() || uri.path().starts_with(LINK_PREFIX);
+        if is_member || has_url_credential || PUBLIC_PATHS.contains(&uri.path()) {
             return Self(None);
         }
-        Self(Some(sent(node, request.headers(), request.extensions())))
+        Self(Some(request_caller(node, request.headers(), request.extensions())))
     }
 
-    async fn refuses_stranger(self) -> Option<ApiError> {
-        let refusal = match self.0? {
-            Ok(caller) => caller.is_known().await.err(),
-            Err(refusal) => Some(refusal),
+    async fn auth_error(self) -> Option<ApiError> {
+        let failure = match self.0? {
+            Ok(caller) => caller.authenticate().await.err(),
+            Err(failure) => Some(failure),
         };
-        refusal.filter(|error| error.code == Code::Unauthenticated)
+        failure.filter(|error| error.code == Code::Unauthenticated)
     }
 }
 
 /// The error for a request that exceeded its overall deadline. Each wait has its own timeout, but their sum must be
 /// bounded too.
-fn late(method: &Method) -> ApiError {
+fn timeout_error(method: &Method) -> ApiError {
     if matches!(method.as_str(), "GET" | "HEAD" | "OPTIONS" | "PROPFIND") {
         ApiError::timed_out()
     } else {
@@ -194,8 +195,8 @@ fn problem_response(error: &ApiError, status: StatusCode, id: &str) -> Response 
     let mut response = (status, body).into_response();
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-    if matches!(problem.status, 429 | 503 | 504) || error.after.is_some() {
-        let after = error.after.map_or(RETRY_AFTER, |after| after.as_secs() + 1);
+    if matches!(problem.status, 429 | 503 | 504) || error.retry_after.is_some() {
+        let after = error.retry_after.map_or(RETRY_AFTER, |after| after.as_secs() + 1);
         headers.insert(header::RETRY_AFTER, after.into());
     }
     if error.code == Code::Unauthenticated {
@@ -209,11 +210,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_changes_something_and_waits_too_long_is_not_told_that_nothing_was_done() {
-        let told = |method: &str| late(&Method::from_bytes(method.as_bytes()).expect("a method")).code;
+    fn timed_out_writes_report_unknown_outcome() {
+        let code_for = |method: &str| timeout_error(&Method::from_bytes(method.as_bytes()).expect("a method")).code;
         for method in METHODS {
             let only_reads = ["GET", "HEAD", "OPTIONS", "PROPFIND"].contains(&method);
-            assert_eq!(told(method), if only_reads { Code::Overloaded } else { Code::OutcomeUnknown }, "{method}");
+            assert_eq!(code_for(method), if only_reads { Code::Overloaded } else { Code::OutcomeUnknown }, "{method}");
         }
     }
 }

@@ -4,13 +4,14 @@ use axum::Json as Body;
 use axum::http::StatusCode;
 use serde::Deserialize;
 
-use super::request::{Json, Keyed, Query, paging};
+use super::request::{Json, KeyedCaller, Query, paging};
 use super::view;
 use crate::error::HttpResult;
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_domain::query::{GroupStat, MemberStat};
+use ringmaster_domain::query::{GroupMemberStat, GroupStat};
 use ringmaster_protocol::groups::{
-    GroupInfo, GroupMember, GroupMembers, GroupName, Groups, MembersQuery, RemoveGroupMember, SetGroupMember,
+    GroupInfo, GroupMemberInfo, GroupMemberList, GroupMembersQuery, GroupNameRequest, GroupsResponse,
+    RemoveGroupMemberRequest, SetGroupMemberRequest,
 };
 
 #[derive(Deserialize)]
@@ -20,38 +21,53 @@ pub(crate) struct GroupsQuery {
 }
 
 /// Lists the caller's groups.
-pub(crate) async fn own(caller: Caller) -> HttpResult<Body<Groups>> {
-    Ok(Body(Groups { groups: caller.groups().await?.into_iter().map(group_info).collect(), next_cursor: None }))
+pub(crate) async fn own(caller: Caller) -> HttpResult<Body<GroupsResponse>> {
+    Ok(Body(GroupsResponse { groups: caller.groups().await?.into_iter().map(group_info).collect(), next_cursor: None }))
 }
 
-pub(crate) async fn all(caller: Caller, Query(asked): Query<GroupsQuery>) -> HttpResult<Body<Groups>> {
-    let page = caller.all_groups(paging(asked.cursor, asked.limit)?).await?;
-    Ok(Body(Groups { groups: page.groups.into_iter().map(group_info).collect(), next_cursor: page.next }))
+pub(crate) async fn all(caller: Caller, Query(params): Query<GroupsQuery>) -> HttpResult<Body<GroupsResponse>> {
+    let page = caller.all_groups(paging(params.cursor, params.limit)?).await?;
+    Ok(Body(GroupsResponse { groups: page.groups.into_iter().map(group_info).collect(), next_cursor: page.next }))
 }
 
-pub(crate) async fn add(Keyed(caller): Keyed, Json(body): Json<GroupName>) -> HttpResult<StatusCode> {
+pub(crate) async fn add(
+    KeyedCaller(caller): KeyedCaller,
+    Json(body): Json<GroupNameRequest>,
+) -> HttpResult<StatusCode> {
     caller.add_group(body.name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(crate) async fn remove(Keyed(caller): Keyed, Json(body): Json<GroupName>) -> HttpResult<StatusCode> {
+pub(crate) async fn remove(
+    KeyedCaller(caller): KeyedCaller,
+    Json(body): Json<GroupNameRequest>,
+) -> HttpResult<StatusCode> {
     caller.remove_group(body.name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(crate) async fn members(caller: Caller, Query(asked): Query<MembersQuery>) -> HttpResult<Body<GroupMembers>> {
-    let found = caller.group_members(asked.group).await?.into_iter();
-    let shown = |MemberStat { username, manager, by_issuer }| GroupMember { username, manager, by_issuer };
-    let members = found.map(shown).collect();
-    Ok(Body(GroupMembers { members }))
+pub(crate) async fn members(
+    caller: Caller,
+    Query(params): Query<GroupMembersQuery>,
+) -> HttpResult<Body<GroupMemberList>> {
+    let found = caller.group_members(params.group).await?.into_iter();
+    let to_json = |GroupMemberStat { username, manager, by_issuer }| GroupMemberInfo { username, manager, by_issuer };
+    let members = found.map(to_json).collect();
+    Ok(Body(GroupMemberList { members }))
 }
 
-pub(crate) async fn set_member(Keyed(caller): Keyed, Json(body): Json<SetGroupMember>) -> HttpResult<StatusCode> {
+pub(crate) async fn set_member(
+    KeyedCaller(caller): KeyedCaller,
+    Json(body): Json<SetGroupMemberRequest>,
+) -> HttpResult<StatusCode> {
     caller.set_group_member(body.group, body.username, body.manager).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(crate) async fn remove_member(Keyed(caller): Keyed, Json(body): Json<RemoveGroupMember>) -> HttpResult<StatusCode> {
+pub(crate) async fn remove_member(
+    KeyedCaller(caller): KeyedCaller,
+    Json(body): Json<RemoveGroupMemberRequest>,
+) -> HttpResult<StatusCode> {
     caller.drop_group_member(body.group, body.username).await?;
     Ok(StatusCode::NO_CONTENT)
 }

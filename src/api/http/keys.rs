@@ -5,28 +5,30 @@ use axum::extract::Path;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
-use super::request::{Json, Keyed, Query, file_ref};
+use super::request::{Json, KeyedCaller, Query, file_ref};
 use super::view;
 use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::service::accounts::{self, ImportedKey, NewKey, OwnLink};
+use ringmaster_directory::service::accounts::{self, AccessKeySpec, ImportedKey, OwnLink};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_domain::query::KeyStat;
-use ringmaster_domain::rows::{ProgramKey, UploadTerms};
+use ringmaster_domain::query::AccessKeyStat;
+use ringmaster_domain::rows::{AccessKeyRow, UploadTerms};
 use ringmaster_domain::{Permission, WallTime};
-use ringmaster_protocol::api::{FileName, parse_time};
-use ringmaster_protocol::keys::{KeyDetails, KeyInfo, KeyList, KeyRequest, MadeKey, MakeKey, link_of};
+use ringmaster_protocol::api::{FileSelector, parse_time};
+use ringmaster_protocol::keys::{
+    CreateKeyRequest, CreateKeyResponse, KeyDetails, KeyInfo, KeyList, KeyRequest, encode_link,
+};
 use ringmaster_protocol::links::{
-    DEFAULT_MAX_BYTES, DEFAULT_MAX_FILES, LinkInfo, LinkKind, Links, MakeUploadLink, UploadLimits,
+    CreateUploadLinkRequest, DEFAULT_MAX_BYTES, DEFAULT_MAX_FILES, LinkInfo, LinkKind, LinkList, UploadLimits,
 };
 use ringmaster_protocol::sharing::SharePermission;
 
-pub(crate) async fn make(
-    Keyed(caller): Keyed,
-    Json(asked): Json<KeyRequest>,
-) -> HttpResult<(StatusCode, Body<MadeKey>)> {
-    let KeyRequest { key, manage, access_key, secret_key, .. } = asked;
-    let MakeKey { name, file_id, path, owner, permission, expires_at, password, downloads } = key;
+pub(crate) async fn create(
+    KeyedCaller(caller): KeyedCaller,
+    Json(request): Json<KeyRequest>,
+) -> HttpResult<(StatusCode, Body<CreateKeyResponse>)> {
+    let KeyRequest { key, manage, access_key, secret_key, .. } = request;
+    let CreateKeyRequest { name, file_id, path, owner, permission, expires_at, password, downloads } = key;
     let imported = match (access_key.clone(), secret_key) {
         (Some(id), Some(secret)) => Some(ImportedKey::new(id, &secret)?),
         (None, None) => None,
@@ -34,7 +36,7 @@ pub(crate) async fn make(
     };
     let bound_to = match (file_id, &path) {
         (None, None) if owner.is_none() => None,
-        _ => Some(file_ref(&FileName { file_id, path, owner })?),
+        _ => Some(file_ref(&FileSelector { file_id, path, owner })?),
     };
     let permission = match permission {
         SharePermission::Read => Permission::Read,
@@ -42,20 +44,22 @@ pub(crate) async fn make(
     };
     let is_link = bound_to.is_some() && permission == Permission::Read && imported.is_none();
     let expires_at = expiry(expires_at.as_deref())?;
-    let new = NewKey { name, bound_to, permission, expires_at, password, downloads, uploads: None, manage, imported };
-    let (status, Body(made)) = created(caller.make_key(new).await?, is_link);
-    Ok((status, Body(MadeKey { access_key: access_key.unwrap_or(made.access_key), ..made })))
+    let new =
+        AccessKeySpec { name, bound_to, permission, expires_at, password, downloads, uploads: None, manage, imported };
+    let (status, Body(issued)) = created(caller.create_key(new).await?, is_link);
+    Ok((status, Body(CreateKeyResponse { access_key: access_key.unwrap_or(issued.access_key), ..issued })))
 }
 
-pub(crate) async fn make_upload_link(
-    Keyed(caller): Keyed,
-    Json(asked): Json<MakeUploadLink>,
-) -> HttpResult<(StatusCode, Body<MadeKey>)> {
-    let MakeUploadLink { name, file_id, path, owner, expires_at, password, max_files, max_bytes, .. } = asked;
+pub(crate) async fn create_upload_link(
+    KeyedCaller(caller): KeyedCaller,
+    Json(request): Json<CreateUploadLinkRequest>,
+) -> HttpResult<(StatusCode, Body<CreateKeyResponse>)> {
+    let CreateUploadLinkRequest { name, file_id, path, owner, expires_at, password, max_files, max_bytes, .. } =
+        request;
     let (max_files, max_bytes) = (max_files.unwrap_or(DEFAULT_MAX_FILES), max_bytes.unwrap_or(DEFAULT_MAX_BYTES));
-    let new = NewKey {
+    let new = AccessKeySpec {
         name,
-        bound_to: Some(file_ref(&FileName { file_id, path, owner })?),
+        bound_to: Some(file_ref(&FileSelector { file_id, path, owner })?),
         permission: Permission::Write,
         expires_at: expiry(expires_at.as_deref())?,
         password,
@@ -64,7 +68,7 @@ pub(crate) async fn make_upload_link(
         manage: false,
         imported: None,
     };
-    Ok(created(caller.make_key(new).await?, true))
+    Ok(created(caller.create_key(new).await?, true))
 }
 
 fn expiry(text: Option<&str>) -> ApiResult<Option<WallTime>> {
@@ -73,22 +77,22 @@ fn expiry(text: Option<&str>) -> ApiResult<Option<WallTime>> {
     text.map(|text| parse_time(text).ok_or_else(invalid)).transpose()
 }
 
-fn created(made: accounts::MadeKey, is_link: bool) -> (StatusCode, Body<MadeKey>) {
-    let link = is_link.then(|| format!("/link/{}", link_of(made.access_key, &made.secret_key)));
-    let (access_key, expires_at) = (made.access_key.to_string(), made.expires_at.map(view::time));
-    (StatusCode::CREATED, Body(MadeKey { access_key, secret_key: made.secret_key, expires_at, link }))
+fn created(issued: accounts::IssuedAccessKey, is_link: bool) -> (StatusCode, Body<CreateKeyResponse>) {
+    let link = is_link.then(|| format!("/link/{}", encode_link(issued.access_key, &issued.secret_key)));
+    let (access_key, expires_at) = (issued.access_key.to_string(), issued.expires_at.map(view::time));
+    (StatusCode::CREATED, Body(CreateKeyResponse { access_key, secret_key: issued.secret_key, expires_at, link }))
 }
 
 /// The caller's links with their URLs, which no cache may store.
-pub(crate) async fn links(caller: Caller, Query(name): Query<FileName>) -> HttpResult<Response> {
+pub(crate) async fn links(caller: Caller, Query(name): Query<FileSelector>) -> HttpResult<Response> {
     let is_named = name.file_id.is_some() || name.path.is_some() || name.owner.is_some();
-    let of = is_named.then(|| file_ref(&name)).transpose()?;
-    let mut listed = Links::default();
-    listed.links.extend(caller.links(of).await?.into_iter().map(link_info));
+    let entry = is_named.then(|| file_ref(&name)).transpose()?;
+    let mut listed = LinkList::default();
+    listed.links.extend(caller.links(entry).await?.into_iter().map(link_info));
     Ok(([(header::CACHE_CONTROL, "no-store")], Body(listed)).into_response())
 }
 
-fn link_info(OwnLink { key: KeyStat { access_key, row, place }, secret }: OwnLink) -> LinkInfo {
+fn link_info(OwnLink { key: AccessKeyStat { access_key, row, place }, secret }: OwnLink) -> LinkInfo {
     let terms = row.terms.unwrap_or_default();
     let mut info = LinkInfo::default();
     (info.access_key, info.name) = (access_key.to_string(), row.name);
@@ -107,7 +111,7 @@ fn link_info(OwnLink { key: KeyStat { access_key, row, place }, secret }: OwnLin
 }
 
 pub(crate) async fn list(caller: Caller) -> HttpResult<Body<KeyList>> {
-    let info = |KeyStat { access_key, row, place }: KeyStat| {
+    let info = |AccessKeyStat { access_key, row, place }: AccessKeyStat| {
         let access_key = row.id(access_key);
         let terms = row.terms.unwrap_or_default();
         let (owner, path) = place.map(|(owner, path)| (owner, path.to_string())).unzip();
@@ -133,8 +137,8 @@ pub(crate) async fn list(caller: Caller) -> HttpResult<Body<KeyList>> {
     Ok(Body(listed))
 }
 
-pub(crate) async fn revoke(Keyed(caller): Keyed, Path(access_key): Path<String>) -> HttpResult<StatusCode> {
-    let access_key = ProgramKey::key_of(&access_key).ok_or_else(|| ApiError::invalid(ProgramKey::ID_RULE))?;
+pub(crate) async fn revoke(KeyedCaller(caller): KeyedCaller, Path(access_key): Path<String>) -> HttpResult<StatusCode> {
+    let access_key = AccessKeyRow::key_of(&access_key).ok_or_else(|| ApiError::invalid(AccessKeyRow::ID_RULE))?;
     caller.revoke_key(access_key).await?;
     Ok(StatusCode::NO_CONTENT)
 }

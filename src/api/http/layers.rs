@@ -7,17 +7,17 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 
-use super::accepted::{Accepted, guard};
 use super::finish::finish;
+use super::parameter_guard::{AcceptedParameters, guard};
 use super::shed::shed;
-use super::uploads::name_version;
-use crate::web::admit;
-use ringmaster_directory::node::App;
-use ringmaster_directory::service::shedding::Class;
+use super::uploads::add_tus_version;
+use crate::web::member_cors;
+use ringmaster_directory::node::SharedNode;
+use ringmaster_directory::service::shedding::RequestClass;
 
 /// The clients of a port.
 #[derive(Clone, Copy)]
-pub(crate) enum Callers {
+pub(crate) enum PortAudience {
     Users,
     /// Directory nodes and file servers.
     Members,
@@ -25,22 +25,22 @@ pub(crate) enum Callers {
 
 /// The middleware configuration of one route.
 #[derive(Clone)]
-pub(super) struct Layers {
-    pub(super) node: App,
-    pub(super) callers: Callers,
+pub(super) struct RouteMiddleware {
+    pub(super) node: SharedNode,
+    pub(super) audience: PortAudience,
     /// `None` for unknown paths, which are never shed.
-    pub(super) class: Option<Class>,
-    pub(super) accepted: Option<Accepted>,
+    pub(super) class: Option<RequestClass>,
+    pub(super) accepted: Option<AcceptedParameters>,
 }
 
-pub(super) async fn around(State(layers): State<Layers>, request: Request, next: Next) -> Response {
-    let Layers { ref node, callers, class, accepted } = layers;
+pub(super) async fn around(State(layers): State<RouteMiddleware>, request: Request, next: Next) -> Response {
+    let RouteMiddleware { ref node, audience, class, accepted } = layers;
     let handle = |request| shed(node, class, request, move |request| guard(accepted, request, next));
-    match callers {
-        Callers::Members => finish(node, "members", request, handle).await,
-        Callers::Users => {
+    match audience {
+        PortAudience::Members => finish(node, "members", request, handle).await,
+        PortAudience::Users => {
             let finished = |request| finish(node, "http", request, handle);
-            admit(node, request, |request| name_version(request, finished)).await
+            member_cors(node, request, |request| add_tus_version(request, finished)).await
         }
     }
 }

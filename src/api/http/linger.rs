@@ -17,9 +17,9 @@ use ringmaster_platform::task;
 
 /// Maximum time to drain a rejected body. A client that is still sending when its connection closes often sees a reset
 /// instead of the error response.
-const LINGER: Duration = Duration::from_secs(30);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Draining stops if the client sends nothing for this long.
-const LINGER_IDLE: Duration = Duration::from_secs(5);
+const LINGER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the client waits for `100 Continue` before it sends the body.
 pub(crate) fn expects_continue(headers: &HeaderMap) -> bool {
@@ -36,12 +36,12 @@ pub(crate) fn linger(body: Body, headers: &HeaderMap) {
 }
 
 /// Tracks a request whose client waits for `100 Continue`, which hyper sends when the body is first read.
-pub(super) struct Expectation {
+pub(super) struct ContinueTracker {
     /// Whether the body has been polled. `None` if the client is not waiting to send a body.
     continued: Option<Arc<AtomicBool>>,
 }
 
-impl Expectation {
+impl ContinueTracker {
     /// Wraps the body so that it is drained if the request is rejected after `100 Continue`, when the client is already
     /// sending.
     pub(super) fn watch(request: &mut Request) -> Self {
@@ -53,7 +53,7 @@ impl Expectation {
         }
         let continued = Arc::new(AtomicBool::new(false));
         let (mut body, flag) =
-            (Lingering::new(std::mem::take(request.body_mut()), request.headers()), continued.clone());
+            (DrainOnDropBody::new(std::mem::take(request.body_mut()), request.headers()), continued.clone());
         *request.body_mut() = Body::from_stream(futures_util::stream::poll_fn(move |cx| {
             flag.store(true, Ordering::Relaxed);
             body.poll_next_unpin(cx)
@@ -63,7 +63,7 @@ impl Expectation {
 
     /// Adds `Connection: close` if `100 Continue` was never sent. The client then withholds the body, so its next
     /// request would be read as that body.
-    pub(super) fn settle(self, response: &mut Response) {
+    pub(super) fn close_if_unread(self, response: &mut Response) {
         if self.continued.is_some_and(|continued| !continued.load(Ordering::Relaxed)) {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
@@ -71,30 +71,30 @@ impl Expectation {
 }
 
 async fn drain(mut rest: BodyDataStream) {
-    let drain = async { while let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_IDLE, rest.next()).await {} };
-    let _ = tokio::time::timeout(LINGER, drain).await;
+    let drain = async { while let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_IDLE_TIMEOUT, rest.next()).await {} };
+    let _ = tokio::time::timeout(LINGER_TIMEOUT, drain).await;
 }
 
 /// A body for consumers that take ownership of it, such as the form parser. On drop, the unread remainder is drained as
 /// in [`linger`].
-pub(crate) struct Lingering {
+pub(crate) struct DrainOnDropBody {
     /// `None` once the body has ended.
     body: Option<BodyDataStream>,
     /// True if the client did not wait for `100 Continue`, or the first poll has sent it.
-    sends: bool,
+    client_is_sending: bool,
 }
 
-impl Lingering {
+impl DrainOnDropBody {
     pub(crate) fn new(body: Body, headers: &HeaderMap) -> Self {
-        Self { body: Some(body.into_data_stream()), sends: !expects_continue(headers) }
+        Self { body: Some(body.into_data_stream()), client_is_sending: !expects_continue(headers) }
     }
 }
 
-impl Stream for Lingering {
+impl Stream for DrainOnDropBody {
     type Item = Result<Bytes, axum::Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.sends = true;
+        self.client_is_sending = true;
         let Some(body) = &mut self.body else { return Poll::Ready(None) };
         let polled = Pin::new(body).poll_next(cx);
         if matches!(polled, Poll::Ready(None | Some(Err(_)))) {
@@ -104,9 +104,11 @@ impl Stream for Lingering {
     }
 }
 
-impl Drop for Lingering {
+impl Drop for DrainOnDropBody {
     fn drop(&mut self) {
-        if let (Some(rest), true, Ok(_)) = (self.body.take(), self.sends, tokio::runtime::Handle::try_current()) {
+        if let (Some(rest), true, Ok(_)) =
+            (self.body.take(), self.client_is_sending, tokio::runtime::Handle::try_current())
+        {
             task::spawn(drain(rest));
         }
     }

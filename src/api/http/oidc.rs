@@ -10,24 +10,24 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
 use serde::Deserialize;
 
-use super::accounts::Stranger;
-use super::request::{Json, Keyed, Query, StrangersJson, cookie};
-use super::{App, view};
+use super::accounts::UnauthenticatedClient;
+use super::request::{Json, KeyedCaller, Query, UnauthenticatedJson, cookie};
+use super::{SharedNode, view};
 use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::service::accounts::{self, Back, Shown};
+use ringmaster_directory::service::accounts::{self, OidcCallback, OidcCredential};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_protocol::accounts::{IssuerToken, WaysIn};
-use ringmaster_protocol::api::Login;
+use ringmaster_protocol::accounts::{LoginMethodsResponse, OidcTokenRequest};
+use ringmaster_protocol::api::LoginResponse;
 use ringmaster_protocol::sign_in::{COOKIE, LIFETIME_MS};
 
 /// The route of the web page that requests the session.
-const PAGE: &str = "/#/oidc";
+const LOGIN_PAGE: &str = "/#/oidc";
 
 /// The authorization response (RFC 6749, section 4.1.2). Other parameters are ignored.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Returned {
+pub(crate) struct OidcCallbackQuery {
     state: String,
     code: Option<String>,
     iss: Option<String>,
@@ -36,82 +36,84 @@ pub(crate) struct Returned {
 }
 
 /// Redirects the browser to the identity provider.
-pub(crate) async fn begin(State(node): State<App>) -> HttpResult<Response> {
+pub(crate) async fn begin(State(node): State<SharedNode>) -> HttpResult<Response> {
     let (location, cookie) = accounts::begin_sign_in(&node).await?;
-    Ok(to(&node, location.as_deref().unwrap_or(PAGE), Some(&cookie))?)
+    Ok(redirect(&node, location.as_deref().unwrap_or(LOGIN_PAGE), Some(&cookie))?)
 }
 
 /// Handles the redirect back from the identity provider.
 pub(crate) async fn callback(
-    State(node): State<App>,
+    State(node): State<SharedNode>,
     headers: HeaderMap,
-    Query(back): Query<Returned>,
+    Query(params): Query<OidcCallbackQuery>,
 ) -> HttpResult<Response> {
-    let Returned { state, code, iss: issuer, error, error_description } = back;
-    let back = Back { state, code, issuer, error, error_description };
-    let cookie = accounts::end_sign_in(&node, cookie(&headers, COOKIE).map(str::to_owned), back).await?;
-    Ok(to(&node, PAGE, cookie.as_deref())?)
+    let OidcCallbackQuery { state, code, iss: issuer, error, error_description } = params;
+    let params = OidcCallback { state, code, issuer, error, error_description };
+    let cookie = accounts::handle_sign_in_callback(&node, cookie(&headers, COOKIE).map(str::to_owned), params).await?;
+    Ok(redirect(&node, LOGIN_PAGE, cookie.as_deref())?)
 }
 
 pub(crate) async fn login(
-    State(node): State<App>,
-    stranger: Stranger,
+    State(node): State<SharedNode>,
+    client: UnauthenticatedClient,
     headers: HeaderMap,
-    StrangersJson(body): StrangersJson<IssuerToken>,
+    UnauthenticatedJson(body): UnauthenticatedJson<OidcTokenRequest>,
 ) -> HttpResult<impl IntoResponse> {
-    let opened = accounts::log_in_by_issuer(&node, shown(&headers, body), &stranger.by, stranger.agent).await?;
-    let expires_at = view::time(opened.expires_at);
-    Ok((used(&node)?, Body(Login { token: opened.token, user_id: opened.user.0, expires_at })))
+    let session =
+        accounts::log_in_with_oidc(&node, credential(&headers, body), &client.conn, client.user_agent).await?;
+    let expires_at = view::time(session.expires_at);
+    Ok((clear_cookie(&node)?, Body(LoginResponse { token: session.token, user_id: session.user.0, expires_at })))
 }
 
 pub(crate) async fn link(
-    State(node): State<App>,
+    State(node): State<SharedNode>,
     caller: Caller,
     headers: HeaderMap,
-    Json(body): Json<IssuerToken>,
+    Json(body): Json<OidcTokenRequest>,
 ) -> HttpResult<impl IntoResponse> {
-    caller.link_identity(shown(&headers, body)).await?;
-    Ok((StatusCode::NO_CONTENT, used(&node)?))
+    caller.link_identity(credential(&headers, body)).await?;
+    Ok((StatusCode::NO_CONTENT, clear_cookie(&node)?))
 }
 
-pub(crate) async fn unlink(Keyed(caller): Keyed) -> HttpResult<StatusCode> {
+pub(crate) async fn unlink(KeyedCaller(caller): KeyedCaller) -> HttpResult<StatusCode> {
     caller.unlink_identity().await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(crate) async fn identity(caller: Caller) -> HttpResult<Body<WaysIn>> {
-    let ways = caller.ways_in().await?;
-    let (issuer, subject) = ways.identity.map(|identity| (identity.issuer, identity.subject)).unzip();
-    Ok(Body(WaysIn { password: ways.password, issuer, subject }))
+pub(crate) async fn identity(caller: Caller) -> HttpResult<Body<LoginMethodsResponse>> {
+    let methods = caller.login_methods().await?;
+    let (issuer, subject) = methods.identity.map(|identity| (identity.issuer, identity.subject)).unzip();
+    Ok(Body(LoginMethodsResponse { password: methods.password, issuer, subject }))
 }
 
-fn shown(headers: &HeaderMap, body: IssuerToken) -> Shown {
-    body.token.map_or_else(|| Shown::Browser(cookie(headers, COOKIE).map(str::to_owned)), Shown::Token)
+fn credential(headers: &HeaderMap, body: OidcTokenRequest) -> OidcCredential {
+    body.token
+        .map_or_else(|| OidcCredential::Browser(cookie(headers, COOKIE).map(str::to_owned)), OidcCredential::Token)
 }
 
 /// Redirects the browser, so that the current URL stays out of its history. The next page receives no referrer.
-fn to(node: &App, location: &str, cookie: Option<&str>) -> ApiResult<Response> {
+fn redirect(node: &SharedNode, location: &str, cookie: Option<&str>) -> ApiResult<Response> {
     let mut response = StatusCode::SEE_OTHER.into_response();
     let headers = response.headers_mut();
     headers.insert(header::LOCATION, HeaderValue::from_str(location).map_err(ApiError::internal)?);
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     if let Some(value) = cookie {
-        headers.insert(header::SET_COOKIE, set(node, value, LIFETIME_MS / 1000)?);
+        headers.insert(header::SET_COOKIE, cookie_header(node, value, LIFETIME_MS / 1000)?);
     }
     Ok(response)
 }
 
 /// Returns headers that delete the login cookie after use.
-fn used(node: &App) -> ApiResult<AppendHeaders<[(header::HeaderName, HeaderValue); 2]>> {
-    let forgotten = (header::SET_COOKIE, set(node, "", 0)?);
-    Ok(AppendHeaders([forgotten, (header::CACHE_CONTROL, HeaderValue::from_static("no-store"))]))
+fn clear_cookie(node: &SharedNode) -> ApiResult<AppendHeaders<[(header::HeaderName, HeaderValue); 2]>> {
+    let expired_cookie = (header::SET_COOKIE, cookie_header(node, "", 0)?);
+    Ok(AppendHeaders([expired_cookie, (header::CACHE_CONTROL, HeaderValue::from_static("no-store"))]))
 }
 
 /// Builds the `Set-Cookie` value. Scripts cannot read the cookie, and other sites can cause it to be sent only by
 /// navigation, as the identity provider does.
-fn set(node: &App, value: &str, seconds: u64) -> ApiResult<HeaderValue> {
-    let over_tls = accounts::entrance(node).is_some_and(|(url, _)| url.starts_with("https://"));
+fn cookie_header(node: &SharedNode, value: &str, seconds: u64) -> ApiResult<HeaderValue> {
+    let over_tls = accounts::sign_in_entry_point(node).is_some_and(|(url, _)| url.starts_with("https://"));
     let secure = if over_tls { "; Secure" } else { "" };
     let text = format!("{COOKIE}={value}; Max-Age={seconds}; Path=/oidc; HttpOnly; SameSite=Lax{secure}");
     HeaderValue::from_str(&text).map_err(ApiError::internal)

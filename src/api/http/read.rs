@@ -8,32 +8,32 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 
 use super::request::{Query, conditions, file_ref};
-use super::tickets::{Reader, attachment};
+use super::tickets::{DownloadCaller, attachment};
 use crate::error::{HttpError, HttpResult};
-use crate::headers::condition::{ETag, Verdict, range_applies};
+use crate::headers::condition::{ConditionOutcome, ETag, range_applies};
 use crate::headers::dates;
-use crate::headers::range::{Wanted, content_range, unsatisfied_range, wanted};
+use crate::headers::range::{RangeSelection, content_range, select_range, unsatisfied_range};
 use crate::media_type;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::response::{ContentStat, Stat};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{Version, WallTime};
-use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::api::FileSelector;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::versions::ReadName;
+use ringmaster_protocol::versions::ReadFileQuery;
 
 /// A cache must revalidate before each use, so that a revoked permission takes effect at once.
 pub(super) const CACHE_CONTROL: &str = "private, no-cache, no-transform";
 
 pub(crate) async fn read(
-    Reader(caller): Reader,
+    DownloadCaller(caller): DownloadCaller,
     method: Method,
     headers: HeaderMap,
-    Query(name): Query<ReadName>,
+    Query(name): Query<ReadFileQuery>,
 ) -> HttpResult<Response> {
     let version = name.version.map(Version);
-    let file = file_ref(&FileName { file_id: name.file_id, path: name.path, owner: name.owner })?;
+    let file = file_ref(&FileSelector { file_id: name.file_id, path: name.path, owner: name.owner })?;
     let mut response = content(&caller, file, version, method, headers).await?;
     if let Some(name) = &name.download {
         response.headers_mut().insert(header::CONTENT_DISPOSITION, attachment(name)?);
@@ -61,8 +61,8 @@ pub(crate) async fn content_dated(
     headers: HeaderMap,
     last_modified: fn(&Stat) -> WallTime,
 ) -> ApiResult<Response> {
-    let asked = Asked { method, headers, last_modified };
-    let (head, bytes) = caller.open(file, version, |stat, content| asked.answer(stat, content)).await?;
+    let request = DownloadRequest { method, headers, last_modified };
+    let (head, bytes) = caller.open(file, version, |stat, content| request.response_head(stat, content)).await?;
     Ok(match bytes {
         Some(bytes) => Response::from_parts(head.into_parts().0, Body::from_stream(bytes)),
         None => head,
@@ -70,28 +70,28 @@ pub(crate) async fn content_dated(
 }
 
 /// The parts of a download request that are evaluated against the version that is opened.
-struct Asked {
+struct DownloadRequest {
     method: Method,
     headers: HeaderMap,
     last_modified: fn(&Stat) -> WallTime,
 }
 
 /// The range for a response without file content.
-const NONE: Range<u64> = 0..0;
+const EMPTY_RANGE: Range<u64> = 0..0;
 
-impl Asked {
+impl DownloadRequest {
     /// Returns the response head and the byte range to send.
-    fn answer(&self, stat: &Stat, content: &ContentStat) -> ApiResult<(Response, Range<u64>)> {
+    fn response_head(&self, stat: &Stat, content: &ContentStat) -> ApiResult<(Response, Range<u64>)> {
         let etag = ETag { file_id: stat.file_id, version: content.version };
         let modified = (self.last_modified)(stat);
-        match dates::verdict(&self.headers, conditions(&self.headers)?.verdict(Some(etag), true), modified) {
-            Verdict::Proceed => {}
-            Verdict::NotModified => {
+        match dates::evaluate(&self.headers, conditions(&self.headers)?.evaluate(Some(etag), true), modified) {
+            ConditionOutcome::Proceed => {}
+            ConditionOutcome::NotModified => {
                 let (etag, date) = (etag.to_string(), dates::http_date(modified));
                 let head = [(header::ETAG, etag), (header::LAST_MODIFIED, date)];
-                return Ok(((StatusCode::NOT_MODIFIED, head).into_response(), NONE));
+                return Ok(((StatusCode::NOT_MODIFIED, head).into_response(), EMPTY_RANGE));
             }
-            Verdict::Failed => {
+            ConditionOutcome::Failed => {
                 return Err(ApiError::new(
                     Code::VersionConflict,
                     "the file has changed and does not satisfy If-Match or If-Unmodified-Since: read it again",
@@ -103,14 +103,16 @@ impl Asked {
             .headers
             .get(header::RANGE)
             .filter(|_| self.method == Method::GET && range_applies(&self.headers, etag));
-        let (status, range) =
-            match range.and_then(|value| value.to_str().ok()).map_or(Wanted::Whole, |text| wanted(text, size)) {
-                Wanted::Whole => (StatusCode::OK, 0..size),
-                Wanted::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
-                Wanted::Unsatisfiable => return Ok((outside(size), NONE)),
-            };
+        let (status, range) = match range
+            .and_then(|value| value.to_str().ok())
+            .map_or(RangeSelection::Full, |text| select_range(text, size))
+        {
+            RangeSelection::Full => (StatusCode::OK, 0..size),
+            RangeSelection::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
+            RangeSelection::Unsatisfiable => return Ok((range_not_satisfiable(size), EMPTY_RANGE)),
+        };
         let head = head(status, (modified, content, etag), media_type::of(stat).unwrap_or_default(), &range)?;
-        Ok((head, if self.method == Method::HEAD { NONE } else { range }))
+        Ok((head, if self.method == Method::HEAD { EMPTY_RANGE } else { range }))
     }
 }
 
@@ -143,7 +145,7 @@ fn head(
     Ok(response)
 }
 
-fn outside(size: u64) -> Response {
+fn range_not_satisfiable(size: u64) -> Response {
     let error =
         ApiError::new(Code::RangeNotSatisfiable, format!("the file has {size} bytes: request a range within it"));
     let mut response = HttpError(error).into_response();

@@ -11,32 +11,32 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 
-use super::App;
-use super::accepted::Accepted;
-use super::auth::sender_is_known;
-use super::digests::Digests;
+use super::SharedNode;
+use super::auth::authenticate_sender;
+use super::digests::RequestDigests;
 use super::linger::linger;
+use super::parameter_guard::AcceptedParameters;
 use crate::error::HttpError;
-use crate::headers::condition::{Conditions, Tags};
+use crate::headers::condition::{ETagCondition, RequestConditions};
 use crate::headers::dates::unmodified_since;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::{LockToken, Paging, path_ref};
-use ringmaster_directory::service::request_budget::Unfinished;
+use ringmaster_directory::service::files::{LockToken, PageParams, path_ref};
+use ringmaster_directory::service::request_budget::PartialRequest;
 use ringmaster_domain::terms::{FileRef, LockProof, Precondition};
 use ringmaster_domain::{FileId, FilePath};
-use ringmaster_protocol::api::{FileName, IDEMPOTENCY_KEY, LOCK_TOKEN, MAX_JSON_BYTES};
+use ringmaster_protocol::api::{FileSelector, IDEMPOTENCY_KEY, LOCK_TOKEN, MAX_JSON_BYTES};
 use ringmaster_protocol::problem::Code;
 
 /// How long a JSON body may take to arrive.
 const JSON_BODY_DEADLINE: Duration = Duration::from_secs(8);
 /// The default and the maximum number of rows per page.
-const PAGE: usize = 100;
-const LARGEST_PAGE: usize = 1000;
+const DEFAULT_PAGE_SIZE: usize = 100;
+const MAX_PAGE_SIZE: usize = 1000;
 
 /// Maximum body bytes that are read before the sender is authenticated. Every valid unauthenticated request is smaller.
-pub(crate) const STRANGERS_BYTES: usize = 16 * 1024;
+pub(crate) const MAX_UNAUTHENTICATED_BYTES: usize = 16 * 1024;
 
 /// A JSON body. The media type is not checked, because `curl -d` declares a form. The sender is authenticated before
 /// more than `MAX_UNAUTHENTICATED_BYTES` are read.
@@ -51,33 +51,33 @@ impl<T: DeserializeOwned> FromRequest<ApiState> for Json<T> {
 }
 
 /// A JSON body of an endpoint that needs no authentication, limited to `MAX_UNAUTHENTICATED_BYTES`.
-pub(crate) struct StrangersJson<T>(pub(crate) T);
+pub(crate) struct UnauthenticatedJson<T>(pub(crate) T);
 
-impl<T: DeserializeOwned> FromRequest<ApiState> for StrangersJson<T> {
+impl<T: DeserializeOwned> FromRequest<ApiState> for UnauthenticatedJson<T> {
     type Rejection = HttpError;
 
     async fn from_request(request: Request, node: &ApiState) -> Result<Self, HttpError> {
-        Ok(Self(read_json(node, request, STRANGERS_BYTES).await?))
+        Ok(Self(read_json(node, request, MAX_UNAUTHENTICATED_BYTES).await?))
     }
 }
 
-async fn read_json<T: DeserializeOwned>(node: &App, request: Request, most: usize) -> ApiResult<T> {
-    JsonBody::receive(node, request, most).await?.parse()
+async fn read_json<T: DeserializeOwned>(node: &SharedNode, request: Request, limit: usize) -> ApiResult<T> {
+    JsonBody::receive(node, request, limit).await?.parse()
 }
 
 /// A received request body whose digests are verified. Receiving is separate from parsing so that it is not generic.
 struct JsonBody {
-    body: Unfinished,
-    accepted: Option<Accepted>,
+    body: PartialRequest,
+    accepted: Option<AcceptedParameters>,
     uri: axum::http::Uri,
 }
 
 impl JsonBody {
     #[inline(never)]
-    fn receive(node: &App, request: Request, max_bytes: usize) -> BoxFuture<'_, ApiResult<Self>> {
+    fn receive(node: &SharedNode, request: Request, max_bytes: usize) -> BoxFuture<'_, ApiResult<Self>> {
         Box::pin(async move {
-            let (accepted, uri) = (request.extensions().get::<Accepted>().copied(), request.uri().clone());
-            let digests = Digests::of(request.headers());
+            let (accepted, uri) = (request.extensions().get::<AcceptedParameters>().copied(), request.uri().clone());
+            let digests = RequestDigests::of(request.headers());
             let body = read_bounded(node, request, max_bytes).await?;
             digests?.verify(body.bytes())?;
             Ok(Self { body, accepted, uri })
@@ -97,41 +97,41 @@ impl JsonBody {
     }
 }
 
-pub(crate) async fn read_bounded(node: &App, request: Request, most: usize) -> ApiResult<Unfinished> {
+pub(crate) async fn read_bounded(node: &SharedNode, request: Request, limit: usize) -> ApiResult<PartialRequest> {
     let (parts, body) = request.into_parts();
     let mut rest = body.into_data_stream();
-    let mut held = node.unfinished.begin();
-    let mut is_known = false;
+    let mut buffer = node.request_budget.begin();
+    let mut is_authenticated = false;
     let read = async {
-        while let Some(piece) = rest.next().await {
-            let piece = piece.map_err(|error| {
+        while let Some(chunk) = rest.next().await {
+            let chunk = chunk.map_err(|error| {
                 ApiError::incomplete_body("the body was interrupted: send it again, with the correct length")
                     .because(error)
             })?;
-            let length = held.bytes().len() + piece.len();
-            if length > most {
-                let most = most / 1024;
+            let length = buffer.bytes().len() + chunk.len();
+            if length > limit {
+                let limit = limit / 1024;
                 return Err(ApiError::new(
                     Code::TooLarge,
-                    format!("the body is larger than {most} KiB: send a smaller request"),
+                    format!("the body is larger than {limit} KiB: send a smaller request"),
                 ));
             }
-            if length > STRANGERS_BYTES && !is_known {
-                sender_is_known(node, &parts).await?;
-                is_known = true;
+            if length > MAX_UNAUTHENTICATED_BYTES && !is_authenticated {
+                authenticate_sender(node, &parts).await?;
+                is_authenticated = true;
             }
-            held.add(&piece)?;
+            buffer.add(&chunk)?;
         }
         Ok(())
     };
     let outcome = tokio::time::timeout(JSON_BODY_DEADLINE, read).await;
-    let refused = match outcome {
-        Ok(Ok(())) => return Ok(held),
+    let failure = match outcome {
+        Ok(Ok(())) => return Ok(buffer),
         Ok(Err(error)) => error,
         Err(_) => ApiError::incomplete_body("the body did not arrive in time: send it again"),
     };
     linger(Body::from_stream(rest), &parts.headers);
-    Err(refused)
+    Err(failure)
 }
 
 /// Extractor for the decoded query string.
@@ -159,15 +159,15 @@ pub(crate) fn parse_query<T: DeserializeOwned>(uri: &axum::http::Uri) -> ApiResu
 }
 
 /// The caller of a mutating request, with its optional `Idempotency-Key` and lock token attached.
-pub(crate) struct Keyed(pub(crate) Caller);
+pub(crate) struct KeyedCaller(pub(crate) Caller);
 
-impl FromRequestParts<ApiState> for Keyed {
+impl FromRequestParts<ApiState> for KeyedCaller {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
         let caller = Caller::from_request_parts(parts, node).await?;
         let lock = LockHeader::read(&parts.headers)?.proof(None);
-        Ok(Self(caller.showing(lock).under(idempotency_key(&parts.headers)?)?))
+        Ok(Self(caller.with_lock_tokens(lock).with_idempotency_key(idempotency_key(&parts.headers)?)?))
     }
 }
 
@@ -198,9 +198,9 @@ impl LockHeader {
 
     /// Returns the caller and the lock token. A token from the body is attached to the caller, because [`KeyedCaller`]
     /// attaches only the header's.
-    pub(crate) fn shown_by(&self, caller: Caller, in_body: Option<String>) -> (Caller, Option<LockProof>) {
+    pub(crate) fn attach_to(&self, caller: Caller, in_body: Option<String>) -> (Caller, Option<LockProof>) {
         let proof = self.proof(in_body);
-        (caller.showing(proof.filter(|_| self.0.is_none())), proof)
+        (caller.with_lock_tokens(proof.filter(|_| self.0.is_none())), proof)
     }
 
     /// Returns the token for a call that acts on the lock itself, and so requires one.
@@ -214,10 +214,10 @@ impl LockHeader {
 }
 
 /// Returns the value of a cookie.
-pub(crate) fn cookie<'a>(headers: &'a HeaderMap, called: &str) -> Option<&'a str> {
+pub(crate) fn cookie<'a>(headers: &'a HeaderMap, cookie_name: &str) -> Option<&'a str> {
     let lines = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
     let mut pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    pairs.find(|(name, _)| *name == called).map(|(_, value)| value)
+    pairs.find(|(name, _)| *name == cookie_name).map(|(_, value)| value)
 }
 
 /// Reads a single-valued header. Conflicting values are an error.
@@ -231,9 +231,9 @@ pub(super) fn text(headers: &HeaderMap, name: &str) -> ApiResult<Option<String>>
 }
 
 /// Validates the pagination parameters.
-pub(crate) fn paging(cursor: Option<String>, limit: Option<usize>) -> ApiResult<Paging> {
-    match limit.unwrap_or(PAGE) {
-        limit @ 1..=LARGEST_PAGE => Ok(Paging { cursor, limit }),
+pub(crate) fn paging(cursor: Option<String>, limit: Option<usize>) -> ApiResult<PageParams> {
+    match limit.unwrap_or(DEFAULT_PAGE_SIZE) {
+        limit @ 1..=MAX_PAGE_SIZE => Ok(PageParams { cursor, limit }),
         _ => Err(ApiError::invalid("limit must be 1 to 1,000: use next_cursor to get further pages")),
     }
 }
@@ -243,7 +243,7 @@ pub(crate) fn path(text: &str) -> ApiResult<FilePath> {
 }
 
 /// The file that a body or a query names.
-pub(crate) fn file_ref(name: &FileName) -> ApiResult<FileRef> {
+pub(crate) fn file_ref(name: &FileSelector) -> ApiResult<FileRef> {
     match (name.file_id, name.path.as_deref()) {
         (Some(_), Some(_)) => Err(ApiError::invalid("both file_id and path are given: send only one of them")),
         (Some(id), None) => Ok(FileRef::Id(FileId(id))),
@@ -252,8 +252,8 @@ pub(crate) fn file_ref(name: &FileName) -> ApiResult<FileRef> {
     }
 }
 
-/// The conditions of an upload, in the form that its commit checks. A condition that depends on the current entry is refused;
-/// calls that can evaluate one use [`conditional`](super::conditional).
+/// The conditions of an upload, in the form that its commit checks. A condition that depends on the current entry is
+/// refused; calls that can evaluate one use [`conditional`](super::conditional).
 pub(crate) fn precondition(headers: &HeaderMap) -> ApiResult<Option<Precondition>> {
     translate(&conditions(headers)?, headers)
 }
@@ -261,7 +261,7 @@ pub(crate) fn precondition(headers: &HeaderMap) -> ApiResult<Option<Precondition
 /// The conditions of a move or copy: those on the source, and whether `If-None-Match: *` requires a free destination.
 pub(super) fn creation_conditions(headers: &HeaderMap) -> ApiResult<(Option<Precondition>, bool)> {
     let mut conditions = conditions(headers)?;
-    let must_be_free = conditions.if_none_match.take_if(|tags| *tags == Tags::Any).is_some();
+    let must_be_free = conditions.if_none_match.take_if(|tags| *tags == ETagCondition::Any).is_some();
     Ok((translate(&conditions, headers)?, must_be_free))
 }
 
@@ -276,7 +276,7 @@ pub(super) fn check_new(headers: &HeaderMap) -> ApiResult<()> {
     Ok(())
 }
 
-fn translate(conditions: &Conditions, headers: &HeaderMap) -> ApiResult<Option<Precondition>> {
+fn translate(conditions: &RequestConditions, headers: &HeaderMap) -> ApiResult<Option<Precondition>> {
     let expected = conditions.expected(unmodified_since(headers)).ok_or_else(|| {
         ApiError::invalid(
             "this endpoint supports neither If-Unmodified-Since nor a file's ETag in If-None-Match: send If-Match with \
@@ -286,8 +286,8 @@ fn translate(conditions: &Conditions, headers: &HeaderMap) -> ApiResult<Option<P
     Ok(expected.precondition())
 }
 
-pub(crate) fn conditions(headers: &HeaderMap) -> ApiResult<Conditions> {
-    Conditions::of(headers).map_err(|error| ApiError::invalid(error.to_string()))
+pub(crate) fn conditions(headers: &HeaderMap) -> ApiResult<RequestConditions> {
+    RequestConditions::of(headers).map_err(|error| ApiError::invalid(error.to_string()))
 }
 
 #[cfg(test)]
@@ -295,22 +295,26 @@ mod tests {
     use axum::http::{HeaderName, HeaderValue, Uri};
 
     use super::*;
-    use ringmaster_protocol::uploads::Target;
-    use ringmaster_protocol::versions::{ReadName, ZipName};
+    use ringmaster_protocol::uploads::UploadTargetQuery;
+    use ringmaster_protocol::versions::{ReadFileQuery, ZipQuery};
     use ringmaster_testkit::fuzz::{try_bytes, try_text};
 
     #[test]
-    fn queries_that_are_bent() {
+    fn fuzz_queries() {
         let valid = ["path=%2Fa%20b%2Fc&owner=ann&version=3&download=c", "file_id=7&limit=10&cursor=AA", "update=true"];
         try_text(&valid, |text| {
             let Ok(uri) = format!("/read?{text}").parse::<Uri>() else { return };
-            drop((parse_query::<ReadName>(&uri), parse_query::<ZipName>(&uri), parse_query::<Target>(&uri)));
-            let Ok(name) = parse_query::<FileName>(&uri) else { return };
+            drop((
+                parse_query::<ReadFileQuery>(&uri),
+                parse_query::<ZipQuery>(&uri),
+                parse_query::<UploadTargetQuery>(&uri),
+            ));
+            let Ok(name) = parse_query::<FileSelector>(&uri) else { return };
             let written = name.path.as_ref().map(|path| {
                 url::form_urlencoded::Serializer::new(String::from("/read?")).append_pair("path", path).finish()
             });
             if let Some(written) = written {
-                let again = parse_query::<FileName>(&written.parse().expect("a url")).expect("what was written");
+                let again = parse_query::<FileSelector>(&written.parse().expect("a url")).expect("what was written");
                 assert_eq!(again.path, name.path);
             }
             drop(file_ref(&name));
@@ -318,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_that_are_bent() {
+    fn fuzz_headers() {
         let names = [header::IF_MATCH.as_str(), header::IF_NONE_MATCH.as_str(), IDEMPOTENCY_KEY, LOCK_TOKEN];
         let names = names.map(|name| HeaderName::from_bytes(name.as_bytes()).expect("a name"));
         let token = format!("7.{}", "2a".repeat(32));

@@ -8,56 +8,56 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, any, get, post, put};
 
-use super::accepted::{Accepted, METHOD_OVERRIDE, guard};
-use super::layers::{Callers, Layers, around};
+use super::layers::{PortAudience, RouteMiddleware, around};
+use super::parameter_guard::{AcceptedParameters, METHOD_OVERRIDE, guard};
 use crate::error::HttpError;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::ApiError;
-use ringmaster_directory::node::App;
-use ringmaster_directory::service::shedding::Class;
+use ringmaster_directory::node::SharedNode;
+use ringmaster_directory::service::shedding::RequestClass;
 use ringmaster_protocol::problem::Code;
 
 /// A path with its methods, handlers and load-shedding class.
-pub(crate) struct Route {
+pub(crate) struct ApiRoute {
     path: &'static str,
     /// The supported methods, as the value of `Allow`.
     allow: &'static str,
-    answer: MethodRouter<ApiState>,
+    handler: MethodRouter<ApiState>,
     /// The load-shedding class. The default depends on the method.
-    class: Class,
+    class: RequestClass,
     /// Whether `X-HTTP-Method-Override` replaces the method, as tus requires.
     method_override: bool,
-    accepted: Option<Accepted>,
+    accepted: Option<AcceptedParameters>,
 }
 
-impl Route {
-    pub(crate) fn get<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
-        Self::with(path, "GET, HEAD", get(answer)).of(Class::Reads)
+impl ApiRoute {
+    pub(crate) fn get<T: 'static>(path: &'static str, handler: impl Handler<T, ApiState>) -> Self {
+        Self::with(path, "GET, HEAD", get(handler)).class(RequestClass::Reads)
     }
 
-    pub(crate) fn post<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
-        Self::with(path, "POST", post(answer)).of(Class::Writes)
+    pub(crate) fn post<T: 'static>(path: &'static str, handler: impl Handler<T, ApiState>) -> Self {
+        Self::with(path, "POST", post(handler)).class(RequestClass::Writes)
     }
 
-    pub(crate) fn put<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
-        Self::with(path, "PUT", put(answer))
+    pub(crate) fn put<T: 'static>(path: &'static str, handler: impl Handler<T, ApiState>) -> Self {
+        Self::with(path, "PUT", put(handler))
     }
 
-    pub(crate) fn put_or_post<T: 'static>(path: &'static str, answer: impl Handler<T, ApiState>) -> Self {
-        Self::with(path, "PUT, POST", put(answer.clone()).post(answer))
+    pub(crate) fn put_or_post<T: 'static>(path: &'static str, handler: impl Handler<T, ApiState>) -> Self {
+        Self::with(path, "PUT, POST", put(handler.clone()).post(handler))
     }
 
     /// Creates a route with a custom set of methods, which `allow` must list.
-    pub(crate) const fn with(path: &'static str, allow: &'static str, answer: MethodRouter<ApiState>) -> Self {
-        Self { path, allow, answer, class: Class::Uploads, method_override: false, accepted: None }
+    pub(crate) const fn with(path: &'static str, allow: &'static str, handler: MethodRouter<ApiState>) -> Self {
+        Self { path, allow, handler, class: RequestClass::Uploads, method_override: false, accepted: None }
     }
 
     pub(crate) fn get_and_post<T: 'static, U: 'static>(
         path: &'static str,
-        shows: impl Handler<T, ApiState>,
-        changes: impl Handler<U, ApiState>,
+        get_handler: impl Handler<T, ApiState>,
+        post_handler: impl Handler<U, ApiState>,
     ) -> Self {
-        Self::with(path, "GET, HEAD, POST", get(shows).post(changes)).of(Class::Writes)
+        Self::with(path, "GET, HEAD, POST", get(get_handler).post(post_handler)).class(RequestClass::Writes)
     }
 
     /// The path, and the methods that it takes.
@@ -65,7 +65,7 @@ impl Route {
         (self.path, self.allow)
     }
 
-    pub(crate) fn of(self, class: Class) -> Self {
+    pub(crate) fn class(self, class: RequestClass) -> Self {
         Self { class, ..self }
     }
 
@@ -75,28 +75,28 @@ impl Route {
 
     /// Refuses the parameters and headers that the call would ignore, if it can change data.
     pub(super) fn guarded(self) -> Self {
-        let accepted = Some(Accepted::by(self.path));
+        let accepted = Some(AcceptedParameters::for_route(self.path));
         if !self.method_override {
             return Self { accepted, ..self };
         }
         // The guard has to see the overriding method.
         let guard = middleware::from_fn(move |request: Request, next: Next| guard(accepted, request, next));
-        Self { answer: self.answer.layer(guard), ..self }
+        Self { handler: self.handler.layer(guard), ..self }
     }
 }
 
 /// Serves the routes, each inside its layers.
-pub(crate) fn router_of(callers: Callers, routes: Vec<Route>, node: App) -> Router {
+pub(crate) fn router_of(audience: PortAudience, routes: Vec<ApiRoute>, node: SharedNode) -> Router {
     let layers = |class, accepted| {
-        middleware::from_fn_with_state(Layers { node: node.clone(), callers, class, accepted }, around)
+        middleware::from_fn_with_state(RouteMiddleware { node: node.clone(), audience, class, accepted }, around)
     };
-    let add = |router: Router<ApiState>, Route { path, allow, answer, class, method_override, accepted }| {
-        let answer = answer.fallback(move |method: Method| other_method(method, allow));
-        let answer = if method_override { overridable(answer) } else { answer };
-        router.route(path, answer.layer(layers(Some(class), accepted)))
+    let add = |router: Router<ApiState>, ApiRoute { path, allow, handler, class, method_override, accepted }| {
+        let handler = handler.fallback(move |method: Method| unsupported_method(method, allow));
+        let handler = if method_override { overridable(handler) } else { handler };
+        router.route(path, handler.layer(layers(Some(class), accepted)))
     };
     // A router's layer does not apply to the routes that are added after it.
-    let unknown = Router::new().fallback(no_such_call).layer(layers(None, None));
+    let unknown = Router::new().fallback(not_found).layer(layers(None, None));
     routes.into_iter().fold(unknown, add).with_state(ApiState(node))
 }
 
@@ -112,7 +112,7 @@ fn overridable(methods: MethodRouter<ApiState>) -> MethodRouter<ApiState> {
 }
 
 /// Responds to a method that the route lacks with the `Allow` header: 204 for `OPTIONS`, otherwise 405.
-async fn other_method(method: Method, allowed: &'static str) -> Response {
+async fn unsupported_method(method: Method, allowed: &'static str) -> Response {
     let mut response = if method == Method::OPTIONS {
         StatusCode::NO_CONTENT.into_response()
     } else {
@@ -123,6 +123,6 @@ async fn other_method(method: Method, allowed: &'static str) -> Response {
     response
 }
 
-async fn no_such_call(method: Method) -> HttpError {
+async fn not_found(method: Method) -> HttpError {
     ApiError::new(Code::NotFound, format!("there is no such endpoint ({method}): see docs/use/http-api.md")).into()
 }

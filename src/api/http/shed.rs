@@ -3,22 +3,22 @@
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 
-use super::App;
-use super::auth::user;
+use super::SharedNode;
+use super::auth::local_user_id;
 use super::linger::linger;
 use crate::error::HttpError;
-use ringmaster_directory::service::shedding::Class;
+use ringmaster_directory::service::shedding::RequestClass;
 
 /// Runs `next` while the request holds a slot of its class.
 pub(super) async fn shed<F: Future<Output = Response>>(
-    node: &App,
-    class: Option<Class>,
+    node: &SharedNode,
+    class: Option<RequestClass>,
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let (mut parts, body) = request.into_parts();
     let slot = match class {
-        Some(class) => node.shedding.begin(class, user(node, &parts)).await,
+        Some(class) => node.shedding.begin(class, local_user_id(node, &parts)).await,
         None => Ok(None),
     };
     match slot {
@@ -28,9 +28,9 @@ pub(super) async fn shed<F: Future<Output = Response>>(
             }
             next(Request::from_parts(parts, body)).await
         }
-        Err(refused) => {
+        Err(error) => {
             linger(body, &parts.headers);
-            HttpError(refused).into_response()
+            HttpError(error).into_response()
         }
     }
 }

@@ -3,21 +3,22 @@
 use std::ops::Deref;
 
 use axum::extract::FromRef;
-use ringmaster_directory::node::App;
+use ringmaster_directory::node::SharedNode;
 
-/// Wraps [`App`] in a type of this crate, which the orphan rule requires for extractors of the directory's own types.
+/// Wraps [`SharedNode`] in a type of this crate, which the orphan rule requires for extractors of the directory's own
+/// types.
 #[derive(Clone)]
-pub(crate) struct ApiState(pub(crate) App);
+pub(crate) struct ApiState(pub(crate) SharedNode);
 
 impl Deref for ApiState {
-    type Target = App;
+    type Target = SharedNode;
 
-    fn deref(&self) -> &App {
+    fn deref(&self) -> &SharedNode {
         &self.0
     }
 }
 
-impl FromRef<ApiState> for App {
+impl FromRef<ApiState> for SharedNode {
     fn from_ref(state: &ApiState) -> Self {
         state.0.clone()
     }

@@ -24,23 +24,23 @@ use super::read::CACHE_CONTROL;
 use super::request::{Query, conditions, file_ref};
 use super::state::ApiState;
 use crate::error::HttpResult;
-use crate::headers::condition::{ETag, Verdict};
+use crate::headers::condition::{ConditionOutcome, ETag};
 use crate::media_type;
-use cache::{Cache, Key};
-use render::{Refusal, Rendered, Renderer};
+use cache::{ThumbnailCache, ThumbnailKey};
+use render::{ThumbnailError, ThumbnailRenderer, ThumbnailResult};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::response::{ContentStat, Stat};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{UserId, Version};
 use ringmaster_platform::task;
-use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::api::FileSelector;
 use ringmaster_protocol::problem::Code;
 
 /// The largest source file. It is held in memory, and a 50-megapixel JPEG has up to about 25 MB.
 const MAX_SOURCE_BYTES: u64 = 32 << 20;
 /// Images that are fetched and decoded at once. The node's other processors remain free for consensus and requests.
-const DECODERS: usize = 2;
+const MAX_DECODERS: usize = 2;
 /// Maximum requests that are being decoded or waiting for a decoder, in total and per user. The web page sends four at
 /// a time.
 const MAX_QUEUED: usize = 64;
@@ -52,13 +52,13 @@ const CACHE_BYTES: usize = 32 << 20;
 
 /// The handler, with the cache and the limits that its requests share.
 pub(super) fn handler() -> MethodRouter<ApiState> {
-    let shared = Thumbnails {
-        cache: Mutex::new(Cache::new(CACHE_BYTES)),
-        queue: Queue::default(),
-        decoders: Decoders::new(),
-        renderer: Renderer::default(),
+    let service = ThumbnailService {
+        cache: Mutex::new(ThumbnailCache::new(CACHE_BYTES)),
+        queue: ThumbnailQueue::default(),
+        decoders: DecoderPool::new(),
+        renderer: ThumbnailRenderer::default(),
     };
-    get(thumbnail).layer(Extension(Arc::new(shared)))
+    get(thumbnail).layer(Extension(Arc::new(service)))
 }
 
 #[derive(Deserialize)]
@@ -71,48 +71,48 @@ struct ThumbnailQuery {
 
 async fn thumbnail(
     caller: Caller,
-    Extension(shared): Extension<Arc<Thumbnails>>,
+    Extension(service): Extension<Arc<ThumbnailService>>,
     headers: HeaderMap,
-    Query(asked): Query<ThumbnailQuery>,
+    Query(query): Query<ThumbnailQuery>,
 ) -> HttpResult<Response> {
-    let version = asked.version.map(Version);
-    let file = file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?;
+    let version = query.version.map(Version);
+    let file = file_ref(&FileSelector { file_id: query.file_id, path: query.path, owner: query.owner })?;
     let (source, _) =
-        caller.open(file.clone(), version, |stat, content| Ok((Source::of(stat, content)?, 0..0))).await?;
+        caller.open(file.clone(), version, |stat, content| Ok((ThumbnailSource::of(stat, content)?, 0..0))).await?;
     let validators = |etag: ETag| [(header::ETAG, etag.to_string()), (header::CACHE_CONTROL, CACHE_CONTROL.to_owned())];
     let conditions = conditions(&headers)?;
-    let verdict = |etag| match conditions.verdict(Some(etag), true) {
-        Verdict::Failed => {
+    let verdict = |etag| match conditions.evaluate(Some(etag), true) {
+        ConditionOutcome::Failed => {
             Err(ApiError::new(Code::VersionConflict, "the file's ETag does not match If-Match: request it again"))
         }
         verdict => Ok(verdict),
     };
-    if matches!(verdict(source.etag)?, Verdict::NotModified) {
+    if matches!(verdict(source.etag)?, ConditionOutcome::NotModified) {
         return Ok((StatusCode::NOT_MODIFIED, validators(source.etag)).into_response());
     }
-    let cached = shared.cache.lock().get(&source.key);
+    let cached = service.cache.lock().get(&source.key);
     let (source, rendered) = match cached {
         Some(rendered) => (source, rendered),
-        None => shared.generate(&caller, file, version, source).await?,
+        None => service.generate(&caller, file, version, source).await?,
     };
     // The file may have changed while the request was queued.
     verdict(source.etag)?;
-    let thumbnail = rendered.map_err(Refusal::error)?;
+    let thumbnail = rendered.map_err(ThumbnailError::error)?;
     Ok((validators(source.etag), [(header::CONTENT_TYPE, thumbnail.media_type)], thumbnail.bytes).into_response())
 }
 
 /// A file that the caller may read, and whose type and size allow a thumbnail.
 #[derive(Clone, Copy)]
-struct Source {
-    key: Key,
+struct ThumbnailSource {
+    key: ThumbnailKey,
     etag: ETag,
 }
 
-impl Source {
+impl ThumbnailSource {
     fn of(stat: &Stat, content: &ContentStat) -> ApiResult<Self> {
         let prefix = media_type::of(stat).and_then(|media_type| media_type.get(..6));
         if !prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case("image/")) {
-            return Err(Refusal::Unsupported.error());
+            return Err(ThumbnailError::Unsupported.error());
         }
         if content.size > MAX_SOURCE_BYTES {
             let limit = MAX_SOURCE_BYTES >> 20;
@@ -120,26 +120,26 @@ impl Source {
             return Err(ApiError::new(Code::TooLarge, detail));
         }
         let etag = ETag { file_id: stat.file_id, version: content.version };
-        Ok(Self { key: Key::of(stat.owner_id, content), etag })
+        Ok(Self { key: ThumbnailKey::of(stat.owner_id, content), etag })
     }
 }
 
-struct Thumbnails {
-    cache: Mutex<Cache>,
-    queue: Queue,
-    decoders: Decoders,
-    renderer: Renderer,
+struct ThumbnailService {
+    cache: Mutex<ThumbnailCache>,
+    queue: ThumbnailQueue,
+    decoders: DecoderPool,
+    renderer: ThumbnailRenderer,
 }
 
-impl Thumbnails {
+impl ThumbnailService {
     /// Waits for a decoder, then reads and renders the file. The returned source describes the bytes that were read.
     async fn generate(
         self: Arc<Self>,
         caller: &Caller,
         file: FileRef,
         version: Option<Version>,
-        source: Source,
-    ) -> ApiResult<(Source, Rendered)> {
+        source: ThumbnailSource,
+    ) -> ApiResult<(ThumbnailSource, ThumbnailResult)> {
         let user = caller.user().await?;
         let _queued = self.queue.enter(user).ok_or_else(busy)?;
         let decoder = tokio::time::timeout(MAX_WAIT, self.decoders.acquire(user)).await;
@@ -148,7 +148,8 @@ impl Thumbnails {
         if let Some(rendered) = cached {
             return Ok((source, rendered));
         }
-        let opened = caller.open(file, version, |stat, content| Ok((Source::of(stat, content)?, 0..content.size)));
+        let opened =
+            caller.open(file, version, |stat, content| Ok((ThumbnailSource::of(stat, content)?, 0..content.size)));
         let (source, download) = opened.await?;
         let mut bytes = Vec::new();
         if let Some(mut download) = download {
@@ -157,13 +158,14 @@ impl Thumbnails {
                 bytes.extend_from_slice(&chunk);
             }
         }
-        let shared = Arc::clone(&self);
+        let service = Arc::clone(&self);
         // The task holds the permit, because it runs to its end even if the client disconnects.
         let task = task::spawn_blocking(move || {
             let _decoder = decoder;
-            let renderer = &shared.renderer;
-            let rendered = catch_unwind(AssertUnwindSafe(|| renderer.render(&bytes))).unwrap_or(Err(Refusal::Corrupt));
-            shared.cache.lock().insert(source.key, rendered.clone());
+            let renderer = &service.renderer;
+            let rendered =
+                catch_unwind(AssertUnwindSafe(|| renderer.render(&bytes))).unwrap_or(Err(ThumbnailError::Corrupt));
+            service.cache.lock().insert(source.key, rendered.clone());
             rendered
         });
         Ok((source, task.await.map_err(ApiError::internal)?))
@@ -175,49 +177,49 @@ fn busy() -> ApiError {
 }
 
 /// Gives each user at most one decoder, so users take turns however many requests each has queued.
-struct Decoders {
+struct DecoderPool {
     free: Arc<Semaphore>,
-    turns: Mutex<HashMap<UserId, Weak<Semaphore>>>,
+    per_user: Mutex<HashMap<UserId, Weak<Semaphore>>>,
 }
 
-impl Decoders {
+impl DecoderPool {
     fn new() -> Self {
-        Self { free: Arc::new(Semaphore::new(DECODERS)), turns: Mutex::default() }
+        Self { free: Arc::new(Semaphore::new(MAX_DECODERS)), per_user: Mutex::default() }
     }
 
     async fn acquire(&self, user: UserId) -> Result<[OwnedSemaphorePermit; 2], AcquireError> {
-        let turn = self.turn_of(user).acquire_owned().await?;
-        Ok([turn, Arc::clone(&self.free).acquire_owned().await?])
+        let user_slot = self.semaphore_for(user).acquire_owned().await?;
+        Ok([user_slot, Arc::clone(&self.free).acquire_owned().await?])
     }
 
-    fn turn_of(&self, user: UserId) -> Arc<Semaphore> {
-        let mut turns = self.turns.lock();
-        turns.retain(|_, turn| turn.strong_count() > 0);
-        let turn = turns.get(&user).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Semaphore::new(1)));
-        turns.insert(user, Arc::downgrade(&turn));
-        turn
+    fn semaphore_for(&self, user: UserId) -> Arc<Semaphore> {
+        let mut per_user = self.per_user.lock();
+        per_user.retain(|_, user_slot| user_slot.strong_count() > 0);
+        let user_slot = per_user.get(&user).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Semaphore::new(1)));
+        per_user.insert(user, Arc::downgrade(&user_slot));
+        user_slot
     }
 }
 
 /// Counts the queued requests of each user.
 #[derive(Default)]
-struct Queue(Mutex<HashMap<UserId, usize>>);
+struct ThumbnailQueue(Mutex<HashMap<UserId, usize>>);
 
 /// Leaves the queue when dropped.
-struct Queued<'a>(&'a Queue, UserId);
+struct ThumbnailQueueSlot<'a>(&'a ThumbnailQueue, UserId);
 
-impl Queue {
-    fn enter(&self, user: UserId) -> Option<Queued<'_>> {
+impl ThumbnailQueue {
+    fn enter(&self, user: UserId) -> Option<ThumbnailQueueSlot<'_>> {
         let mut counts = self.0.lock();
         if counts.values().sum::<usize>() >= MAX_QUEUED || counts.get(&user) == Some(&MAX_QUEUED_PER_USER) {
             return None;
         }
         *counts.entry(user).or_default() += 1;
-        Some(Queued(self, user))
+        Some(ThumbnailQueueSlot(self, user))
     }
 }
 
-impl Drop for Queued<'_> {
+impl Drop for ThumbnailQueueSlot<'_> {
     fn drop(&mut self) {
         let Self(queue, user) = self;
         let mut counts = queue.0.lock();
@@ -234,7 +236,7 @@ mod tests {
 
     #[test]
     fn users_take_turns_at_the_decoders() {
-        let decoders = Decoders::new();
+        let decoders = DecoderPool::new();
         let request = |user| Box::pin(decoders.acquire(UserId(user)));
         let first = request(1).now_or_never().expect("both decoders are free");
         let (mut backlog, mut newcomer) = (request(1), request(3));
@@ -250,7 +252,7 @@ mod tests {
 
     #[test]
     fn the_queue_is_bounded_per_user_and_in_all() {
-        let queue = Queue::default();
+        let queue = ThumbnailQueue::default();
         let fill = |user| std::iter::from_fn(|| queue.enter(UserId(user))).take(1000).collect::<Vec<_>>();
         let mut held: Vec<_> = (1..=5).map(fill).collect();
         assert_eq!(held.iter().map(Vec::len).collect::<Vec<_>>(), [16, 16, 16, 16, 0]);

@@ -10,37 +10,38 @@ use axum::http::request::Parts;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::request::{Json, file_ref};
-use super::routing::holder;
 use super::view;
+use super::write_routing::holder;
 use crate::caller_of;
 use crate::error::{HttpError, HttpResult};
 use crate::http::state::ApiState;
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::service::caller::{Caller, Proof};
+use ringmaster_directory::service::caller::{Caller, CallerCredential};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{Version, WallTime};
-use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::api::FileSelector;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::ticket::{Ticket, TicketScope};
-use ringmaster_protocol::versions::{ReadTicket, TicketFor};
+use ringmaster_protocol::versions::{ReadTicket, TicketRequest};
 
 /// The bytes to percent-encode. The remaining characters are safe in URLs and in `filename*` (RFC 8187).
-pub(super) const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+pub(super) const URL_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A longer list of names is shortened. Percent-encoding can triple its length, and proxies accept URLs of about 8 KiB.
 const MAX_PLAIN_NAMES_BYTES: usize = 1024;
 
 /// Creates a signed URL for one version of a file (by default the current one), or for a directory as a zip archive.
-pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpResult<Body<ReadTicket>> {
+pub(crate) async fn create(caller: Caller, Json(request): Json<TicketRequest>) -> HttpResult<Body<ReadTicket>> {
     let holder = holder(&caller.session().await?);
-    let stat =
-        caller.stat(file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?).await?;
+    let stat = caller
+        .stat(file_ref(&FileSelector { file_id: request.file_id, path: request.path, owner: request.owner })?)
+        .await?;
     let mut query = format!("file_id={}", stat.file_id.0);
-    let mut say = |name: &str, value: &str| {
-        query.push_str(&format!("&{name}={}", utf8_percent_encode(value, PLAIN)));
+    let mut add_parameter = |name: &str, value: &str| {
+        query.push_str(&format!("&{name}={}", utf8_percent_encode(value, URL_ENCODE_SET)));
     };
     let path = if let Some(content) = &stat.content {
-        let version = match asked.version {
+        let version = match request.version {
             // Opening an empty range checks access to the version without reading data.
             Some(version) => {
                 let found = caller
@@ -49,18 +50,18 @@ pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpRe
             }
             None => content.version,
         };
-        say("version", &version.0.to_string());
+        add_parameter("version", &version.0.to_string());
         "/read"
     } else {
-        if let Some(names) = &asked.names {
+        if let Some(names) = &request.names {
             let is_long = names.len() > MAX_PLAIN_NAMES_BYTES;
             let short = if is_long { selection::shorten(&caller, &stat, names).await? } else { None };
-            say("names", short.as_ref().unwrap_or(names));
+            add_parameter("names", short.as_ref().unwrap_or(names));
         }
         "/zip"
     };
-    if let Some(name) = &asked.download {
-        say("download", name);
+    if let Some(name) = &request.download {
+        add_parameter("download", name);
     }
     let node = caller.node();
     let ticket = Ticket::mint(&node.data_key(), holder, &TicketScope::read(path, &query), node.clock.agreed_ms());
@@ -69,9 +70,9 @@ pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpRe
 }
 
 /// The caller of a download, identified by a login token, an access key or a ticket.
-pub(crate) struct Reader(pub(crate) Caller);
+pub(crate) struct DownloadCaller(pub(crate) Caller);
 
-impl FromRequestParts<ApiState> for Reader {
+impl FromRequestParts<ApiState> for DownloadCaller {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
@@ -83,7 +84,7 @@ impl FromRequestParts<ApiState> for Reader {
         let holder = Ticket::verify(&node.data_key(), ticket, &scope, node.clock.agreed_ms())
             .map_err(|error| ApiError::new(Code::Unauthenticated, error.to_string()))?;
         // The read itself checks that the session is still valid.
-        let proof = Proof::Ticket { user: holder.user_id, session: holder.session };
+        let proof = CallerCredential::Ticket { user: holder.user_id, session: holder.session };
         Ok(Self(caller_of(&node.0, proof, &parts.headers, &parts.extensions)))
     }
 }
@@ -95,6 +96,6 @@ pub(super) fn attachment(name: &str) -> ApiResult<HeaderValue> {
 
 /// Builds a `Content-Disposition` value with a file name (RFC 6266).
 pub(super) fn disposition(kind: &str, name: &str) -> ApiResult<HeaderValue> {
-    let text = format!("{kind}; filename*=UTF-8''{}", utf8_percent_encode(name, PLAIN));
+    let text = format!("{kind}; filename*=UTF-8''{}", utf8_percent_encode(name, URL_ENCODE_SET));
     HeaderValue::from_str(&text).map_err(ApiError::internal)
 }

@@ -11,29 +11,30 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 
-use super::body::{check_codings, checked_content_type, told};
-use super::linger::{Lingering, linger};
-use super::request::{self, Json, Keyed, LockHeader, Query, idempotency_key, paging, parse_query};
-use super::routing::content_length;
-use super::{App, view};
+use super::body::{check_codings, checked_content_type, with_string_errors};
+use super::linger::{DrainOnDropBody, linger};
+use super::request::{self, Json, KeyedCaller, LockHeader, Query, idempotency_key, paging, parse_query};
+use super::write_routing::content_length;
+use super::{SharedNode, view};
 use crate::error::{HttpError, HttpResult};
 use crate::headers::condition::ETag;
-use crate::headers::dates::{mtime, read_seconds};
+use crate::headers::dates::{mtime, parse_seconds};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_directory::service::files::{
-    Described, ExtentAhead, NewUpload, Received, Upload, awaits_commit, digest_so_far, resume_offset,
+    ContentMetadata, NewUpload, OutOfOrderExtent, ReceiveOutcome, ResumableUploadState, awaits_commit, digest_so_far,
+    resume_offset,
 };
-use ringmaster_domain::attributes::Attributes;
+use ringmaster_domain::attributes::VersionAttributes;
 use ringmaster_domain::query::UploadStat;
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::terms::Purpose;
+use ringmaster_domain::terms::UploadPurpose;
 use ringmaster_domain::{ContentId, WallTime};
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::{
-    DEFER_LENGTH, EXPIRES, EXTENSIONS, EXTENT_BYTES, FILE_ID, Finish, HASH_STATE, LENGTH, MAX_SIZE, METADATA, OFFSET,
-    OFFSET_OCTETS, RESUMABLE, SUPPORTED, Target as Named, UploadInfo, Uploads, VERSION,
+    DEFER_LENGTH, EXPIRES, EXTENSIONS, EXTENT_BYTES, FILE_ID, FinishUploadRequest, HASH_STATE, LENGTH, MAX_SIZE,
+    METADATA, OFFSET, OFFSET_OCTETS, RESUMABLE, SUPPORTED, UploadInfo, UploadList, UploadTargetQuery as Named, VERSION,
 };
 
 mod conditions;
@@ -43,15 +44,15 @@ pub(crate) mod parts;
 mod verified;
 
 pub(crate) use extents::extents;
-use metadata::{Metadata, target};
-use verified::Verified;
+use metadata::{TusMetadata, target};
+use verified::VerifiedTusBody;
 
 /// Marks an upload that has all its bytes but is not a file, and whose offset is therefore one too low.
 const UNCOMMITTED: &str = "ringmaster-uncommitted";
-const UNDERSTOOD: &str = "creation,creation-with-upload,creation-defer-length,expiration,termination";
+const TUS_EXTENSIONS: &str = "creation,creation-with-upload,creation-defer-length,expiration,termination";
 
 /// Names the protocol version in every response of a tus route, errors included.
-pub(super) async fn name_version<F: Future<Output = Response>>(
+pub(super) async fn add_tus_version<F: Future<Output = Response>>(
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
@@ -67,20 +68,20 @@ pub(super) async fn name_version<F: Future<Output = Response>>(
     response
 }
 
-pub(crate) async fn options(State(node): State<App>) -> Response {
+pub(crate) async fn options(State(node): State<SharedNode>) -> Response {
     capabilities(&node, "GET, HEAD, POST")
 }
 
-pub(crate) async fn options_of_upload(State(node): State<App>) -> Response {
+pub(crate) async fn options_of_upload(State(node): State<SharedNode>) -> Response {
     capabilities(&node, "HEAD, PATCH, DELETE")
 }
 
-fn capabilities(node: &App, allow: &'static str) -> Response {
+fn capabilities(node: &SharedNode, allow: &'static str) -> Response {
     let mut response = StatusCode::NO_CONTENT.into_response();
     let headers = response.headers_mut();
     headers.insert(header::ALLOW, HeaderValue::from_static(allow));
     headers.insert(SUPPORTED, HeaderValue::from_static(VERSION));
-    headers.insert(EXTENSIONS, HeaderValue::from_static(UNDERSTOOD));
+    headers.insert(EXTENSIONS, HeaderValue::from_static(TUS_EXTENSIONS));
     headers.insert(MAX_SIZE, HeaderValue::from(node.settings.max_file_bytes));
     response
 }
@@ -92,24 +93,25 @@ pub(crate) async fn create(caller: Caller, request: Request) -> HttpResult<Respo
         Ok(read) => read,
         Err(error) => return refuse(error, body, &parts.headers),
     };
-    let Verified { body, memory: _memory } = Verified::read(body, &parts.headers).await?;
-    let begun = match caller.begin_upload(new).await {
-        Ok(begun) => begun,
+    let VerifiedTusBody { body, memory: _memory } = VerifiedTusBody::read(body, &parts.headers).await?;
+    let started = match caller.begin_upload(new).await {
+        Ok(started) => started,
         Err(error) => return refuse(error, body, &parts.headers),
     };
     let mut response = StatusCode::CREATED.into_response();
-    let brings = has_upload_type(&parts.headers);
+    let has_data = has_upload_type(&parts.headers);
     let is_empty = number(&parts.headers, LENGTH)? == Some(0);
-    // A retry may find that the upload has these bytes already. If it lacks others, the client continues from its offset.
-    match &begun.open {
-        Some(open) if open.offset() == 0 && (brings || awaits_commit(open)) => {
-            let received = take(&caller, (open, 0, 0), None, (body, &parts.headers)).await?;
+    // A retry may find that the upload has these bytes already. If it lacks others, the client continues from its
+    // offset.
+    match &started.open {
+        Some(open) if open.offset() == 0 && (has_data || awaits_commit(open)) => {
+            let received = receive(&caller, (open, 0, 0), None, (body, &parts.headers)).await?;
             describe_received(&mut response, &received)?;
-            expires(&mut response, &caller, begun.upload_id).await?;
+            add_expiry(&mut response, &caller, started.upload_id).await?;
         }
-        open if (brings || is_empty) && open.as_ref().is_none_or(awaits_commit) => {
-            let mut stream = told(body.into_data_stream());
-            let received = caller.receive_again(begun.upload_id, &mut stream).await;
+        open if (has_data || is_empty) && open.as_ref().is_none_or(awaits_commit) => {
+            let mut stream = with_string_errors(body.into_data_stream());
+            let received = caller.receive_retry(started.upload_id, &mut stream).await;
             if received.is_err() {
                 linger(Body::from_stream(stream), &parts.headers);
             }
@@ -117,13 +119,14 @@ pub(crate) async fn create(caller: Caller, request: Request) -> HttpResult<Respo
         }
         open => {
             linger(body, &parts.headers);
-            let (offset, expires_at) =
-                open.as_ref().map_or((0, begun.expires_at), |open| (resume_offset(open), open.upload.wall_expires_at));
+            let (offset, expires_at) = open
+                .as_ref()
+                .map_or((0, started.expires_at), |open| (resume_offset(open), open.upload.wall_expires_at));
             response.headers_mut().insert(OFFSET, HeaderValue::from(offset));
             response.headers_mut().insert(EXPIRES, http_date(expires_at)?);
         }
     }
-    response.headers_mut().insert(header::LOCATION, text(format!("/uploads/{}", begun.upload_id))?);
+    response.headers_mut().insert(header::LOCATION, text(format!("/uploads/{}", started.upload_id))?);
     Ok(response)
 }
 
@@ -138,8 +141,8 @@ async fn read_creation(caller: Caller, parts: &Parts) -> ApiResult<(Caller, NewU
     let headers = &parts.headers;
     check_version(headers)?;
     check_codings(headers)?;
-    let metadata = Metadata::read(headers)?;
-    let named = metadata.named(parse_query(&parts.uri)?)?;
+    let metadata = TusMetadata::read(headers)?;
+    let target_query = metadata.merged_target(parse_query(&parts.uri)?)?;
     let length = number(headers, LENGTH)?;
     match headers.get(DEFER_LENGTH) {
         Some(value) if value != "1" => return Err(ApiError::invalid("Upload-Defer-Length must be 1")),
@@ -152,21 +155,24 @@ async fn read_creation(caller: Caller, parts: &Parts) -> ApiResult<(Caller, NewU
         return Err(ApiError::invalid("a new upload starts at byte 0: leave Upload-Offset out, or resume with PATCH"));
     }
     let lock = LockHeader::read(headers)?.proof(metadata.get("lock_token").map(str::to_owned));
-    let target = target(&named, headers, lock)?;
+    let target = target(&target_query, headers, lock)?;
     let media_type = checked_content_type(metadata.content_type())?;
-    let mtime = metadata.get("mtime").and_then(read_seconds).or_else(|| mtime(headers));
-    let attributes = Attributes { mtime, headers: metadata.to_stored(), ..Attributes::default() };
-    let described = Described::new(media_type, Arc::new(move || attributes.clone()));
-    Ok((caller.showing(lock).under(idempotency_key(headers)?)?, NewUpload { target, described, length }))
+    let mtime = metadata.get("mtime").and_then(parse_seconds).or_else(|| mtime(headers));
+    let attributes = VersionAttributes { mtime, headers: metadata.to_stored(), ..VersionAttributes::default() };
+    let content_metadata = ContentMetadata::new(media_type, Arc::new(move || attributes.clone()));
+    Ok((
+        caller.with_lock_tokens(lock).with_idempotency_key(idempotency_key(headers)?)?,
+        NewUpload { target, metadata: content_metadata, length },
+    ))
 }
 
 /// Reports an upload's progress. The offset equals the length only once the upload is a file.
-pub(crate) async fn head(caller: Caller, Path(id): Path<String>, asked: HeaderMap) -> HttpResult<Response> {
-    let upload = caller.upload(known_id(&caller, &id).await?).await?;
-    check_version_if_named(&asked)?;
+pub(crate) async fn head(caller: Caller, Path(id): Path<String>, request_headers: HeaderMap) -> HttpResult<Response> {
+    let upload = caller.upload(parse_upload_id(&caller, &id).await?).await?;
+    check_version_if_present(&request_headers)?;
     let mut response = StatusCode::OK.into_response();
     let attributes = match &upload {
-        Upload::Open(found) => {
+        ResumableUploadState::Open(found) => {
             let extent_bytes = caller.extent_bytes().await?;
             let headers = response.headers_mut();
             headers.insert(EXTENT_BYTES, HeaderValue::from(extent_bytes));
@@ -182,7 +188,7 @@ pub(crate) async fn head(caller: Caller, Path(id): Path<String>, asked: HeaderMa
             headers.insert(EXPIRES, http_date(found.upload.wall_expires_at)?);
             found.upload.attributes.as_deref()
         }
-        Upload::File(stat, size) => {
+        ResumableUploadState::File(stat, size) => {
             let headers = response.headers_mut();
             headers.insert(OFFSET, HeaderValue::from(*size));
             headers.insert(LENGTH, HeaderValue::from(*size));
@@ -190,7 +196,7 @@ pub(crate) async fn head(caller: Caller, Path(id): Path<String>, asked: HeaderMa
             stat.content.as_ref().and_then(|content| content.attributes.as_deref())
         }
     };
-    if let Some(metadata) = Metadata::stored(attributes) {
+    if let Some(metadata) = TusMetadata::stored(attributes) {
         response.headers_mut().insert(METADATA, text(metadata.to_owned())?);
     }
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -214,20 +220,22 @@ pub(crate) async fn patch(caller: Caller, Path(id): Path<String>, request: Reque
         Ok(read) => read,
         Err(error) => return refuse(error, body, headers),
     };
-    let Verified { body, memory: _memory } = Verified::read(body, headers).await?;
+    let VerifiedTusBody { body, memory: _memory } = VerifiedTusBody::read(body, headers).await?;
     let mut response = StatusCode::NO_CONTENT.into_response();
     let received = match upload {
-        Upload::Open(found) => {
-            let comes = content_length(headers).unwrap_or(0);
+        ResumableUploadState::Open(found) => {
+            let body_length = content_length(headers).unwrap_or(0);
             let received = match ahead {
-                Some(extent) => take_ahead(&caller, &found, extent, (body, headers)).await?,
-                None => take(&caller, (&found, offset, comes), length, (body, headers)).await?,
+                Some(extent) => receive_ahead(&caller, &found, extent, (body, headers)).await?,
+                None => receive(&caller, (&found, offset, body_length), length, (body, headers)).await?,
             };
-            expires(&mut response, &caller, found.upload_id).await?;
+            add_expiry(&mut response, &caller, found.upload_id).await?;
             received
         }
-        Upload::File(stat, size) => {
-            caller.receive_late(*stat, size, offset, &mut told(Lingering::new(body, headers))).await?
+        ResumableUploadState::File(stat, size) => {
+            caller
+                .receive_late(*stat, size, offset, &mut with_string_errors(DrainOnDropBody::new(body, headers)))
+                .await?
         }
     };
     describe_received(&mut response, &received)?;
@@ -235,27 +243,27 @@ pub(crate) async fn patch(caller: Caller, Path(id): Path<String>, request: Reque
 }
 
 /// Stores the request's body, which begins at `offset` in the upload.
-async fn take(
+async fn receive(
     caller: &Caller,
-    (found, offset, comes): (&UploadStat, u64, u64),
+    (found, offset, body_length): (&UploadStat, u64, u64),
     length: Option<u64>,
     (body, headers): (Body, &HeaderMap),
-) -> ApiResult<Received> {
-    let mut stream = told(body.into_data_stream());
-    let received = caller.receive(found, (offset, comes), length, &mut stream).await;
+) -> ApiResult<ReceiveOutcome> {
+    let mut stream = with_string_errors(body.into_data_stream());
+    let received = caller.receive(found, (offset, body_length), length, &mut stream).await;
     if received.is_err() {
         linger(Body::from_stream(stream), headers);
     }
     received
 }
 
-async fn take_ahead(
+async fn receive_ahead(
     caller: &Caller,
     found: &UploadStat,
-    extent: ExtentAhead,
+    extent: OutOfOrderExtent,
     (body, headers): (Body, &HeaderMap),
-) -> ApiResult<Received> {
-    let mut stream = told(body.into_data_stream());
+) -> ApiResult<ReceiveOutcome> {
+    let mut stream = with_string_errors(body.into_data_stream());
     let received = caller.receive_ahead(found, extent, &mut stream).await;
     if received.is_err() {
         linger(Body::from_stream(stream), headers);
@@ -263,15 +271,18 @@ async fn take_ahead(
     received
 }
 
-async fn find(caller: &Caller, id: &str, headers: &HeaderMap) -> ApiResult<Upload> {
-    let upload = caller.upload(known_id(caller, id).await?).await?;
+async fn find(caller: &Caller, id: &str, headers: &HeaderMap) -> ApiResult<ResumableUploadState> {
+    let upload = caller.upload(parse_upload_id(caller, id).await?).await?;
     check_version(headers)?;
     Ok(upload)
 }
 
 /// Returns the offset of a `PATCH`, the upload's total size if declared, and the request's extent if it may arrive out
 /// of order.
-fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u64>, Option<ExtentAhead>)> {
+fn read_patch(
+    upload: &ResumableUploadState,
+    headers: &HeaderMap,
+) -> ApiResult<(u64, Option<u64>, Option<OutOfOrderExtent>)> {
     check_codings(headers)?;
     let offset = number(headers, OFFSET)?.ok_or_else(|| {
         ApiError::invalid("Upload-Offset is missing: get the offset with HEAD, and resume from there")
@@ -280,7 +291,7 @@ fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u6
     if range.is_some_and(|range| !range.starts_with(&format!("bytes {offset}-"))) {
         return Err(ApiError::invalid("Content-Range does not start at Upload-Offset: leave it out"));
     }
-    if let Upload::Open(found) = upload {
+    if let ResumableUploadState::Open(found) = upload {
         conditions::check_repeated(&found.upload.purpose, headers)?;
     }
     let length = number(headers, LENGTH)?;
@@ -289,7 +300,7 @@ fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u6
     hex::decode_to_slice(state, &mut hash_state)
         .map_err(|_| ApiError::invalid("Ringmaster-Hash-State must be 64 hexadecimal digits"))?;
     match (content_length(headers), length) {
-        (Some(size), None) => Ok((offset, None, Some(ExtentAhead { offset, size, hash_state }))),
+        (Some(size), None) => Ok((offset, None, Some(OutOfOrderExtent { offset, size, hash_state }))),
         _ => Err(ApiError::invalid("with Ringmaster-Hash-State, send Content-Length and omit Upload-Length")),
     }
 }
@@ -301,28 +312,31 @@ fn has_upload_type(headers: &HeaderMap) -> bool {
 
 /// Aborts an upload. Conditional headers are ignored, because they concern the target file, which does not change.
 pub(crate) async fn delete(caller: Caller, Path(id): Path<String>, headers: HeaderMap) -> HttpResult<StatusCode> {
-    let id = known_id(&caller, &id).await?;
-    check_version_if_named(&headers)?;
+    let id = parse_upload_id(&caller, &id).await?;
+    check_version_if_present(&headers)?;
     caller.end_upload(id).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Page {
+pub(crate) struct UploadPageQuery {
     cursor: Option<String>,
     limit: Option<usize>,
 }
 
-pub(crate) async fn list(caller: Caller, Query(asked): Query<Page>) -> HttpResult<ResponseBody<Uploads>> {
-    let page = caller.uploads(paging(asked.cursor, asked.limit)?).await?;
-    Ok(ResponseBody(Uploads { uploads: page.uploads.iter().map(shown).collect(), next_cursor: page.next }))
+pub(crate) async fn list(
+    caller: Caller,
+    Query(params): Query<UploadPageQuery>,
+) -> HttpResult<ResponseBody<UploadList>> {
+    let page = caller.uploads(paging(params.cursor, params.limit)?).await?;
+    Ok(ResponseBody(UploadList { uploads: page.uploads.iter().map(to_json).collect(), next_cursor: page.next }))
 }
 
-fn shown(found: &UploadStat) -> UploadInfo {
+fn to_json(found: &UploadStat) -> UploadInfo {
     let upload = &found.upload;
-    let (file_id, at, update) = parts::named(&upload.purpose);
+    let (file_id, at, update) = parts::target_fields(&upload.purpose);
     let part_of = match &upload.purpose {
-        Purpose::Part { upload_id, .. } => Some(upload_id.to_string()),
+        UploadPurpose::Part { upload_id, .. } => Some(upload_id.to_string()),
         _ => None,
     };
     UploadInfo {
@@ -344,28 +358,28 @@ fn shown(found: &UploadStat) -> UploadInfo {
 
 /// Commits a fully received upload as a file, either after a rejected commit or to a different target.
 pub(crate) async fn finish(
-    Keyed(caller): Keyed,
+    KeyedCaller(caller): KeyedCaller,
     lock: LockHeader,
     headers: HeaderMap,
-    Json(asked): Json<Finish>,
-) -> HttpResult<ResponseBody<api::Stat>> {
-    let id = known_id(&caller, &asked.upload_id).await?;
-    let Finish { file_id, path, owner, update, lock_token, .. } = asked;
-    let (caller, lock) = lock.shown_by(caller, lock_token);
-    let named = Named { file_id, path, owner, update };
-    let target = if named != Named::default() {
-        Some(target(&named, &headers, lock)?)
+    Json(request): Json<FinishUploadRequest>,
+) -> HttpResult<ResponseBody<api::EntryInfo>> {
+    let id = parse_upload_id(&caller, &request.upload_id).await?;
+    let FinishUploadRequest { file_id, path, owner, update, lock_token, .. } = request;
+    let (caller, lock) = lock.attach_to(caller, lock_token);
+    let target_query = Named { file_id, path, owner, update };
+    let target = if target_query != Named::default() {
+        Some(target(&target_query, &headers, lock)?)
     } else if conditions::is_conditional(&headers)
-        && let Upload::Open(found) = caller.upload(id).await?
+        && let ResumableUploadState::Open(found) = caller.upload(id).await?
     {
-        conditions::finishing(&found.upload.purpose, &headers)?
+        conditions::finish_target(&found.upload.purpose, &headers)?
     } else {
         None
     };
     Ok(ResponseBody(view::stat(&caller.finish_upload(id, target).await?)))
 }
 
-fn describe_received(response: &mut Response, received: &Received) -> ApiResult<()> {
+fn describe_received(response: &mut Response, received: &ReceiveOutcome) -> ApiResult<()> {
     response.headers_mut().insert(OFFSET, HeaderValue::from(received.offset));
     received.finished.as_ref().map_or(Ok(()), |stat| describe_file(response, stat))
 }
@@ -381,7 +395,7 @@ fn describe_file(response: &mut Response, stat: &Stat) -> ApiResult<()> {
 }
 
 /// Adds `Upload-Expires` if the upload is still open.
-async fn expires(response: &mut Response, caller: &Caller, id: ContentId) -> ApiResult<()> {
+async fn add_expiry(response: &mut Response, caller: &Caller, id: ContentId) -> ApiResult<()> {
     if let Ok(found) = caller.open_upload(id).await {
         response.headers_mut().insert(EXPIRES, http_date(found.upload.wall_expires_at)?);
     }
@@ -389,7 +403,7 @@ async fn expires(response: &mut Response, caller: &Caller, id: ContentId) -> Api
 }
 
 /// `HEAD` and `DELETE` also serve clients that do not speak tus.
-fn check_version_if_named(headers: &HeaderMap) -> ApiResult<()> {
+fn check_version_if_present(headers: &HeaderMap) -> ApiResult<()> {
     if headers.contains_key(RESUMABLE) { check_version(headers) } else { Ok(()) }
 }
 
@@ -408,7 +422,7 @@ fn number(headers: &HeaderMap, name: &str) -> ApiResult<Option<u64>> {
 }
 
 /// Parses an upload id. Only an authenticated caller is told the expected format.
-async fn known_id(caller: &Caller, text: &str) -> ApiResult<ContentId> {
+async fn parse_upload_id(caller: &Caller, text: &str) -> ApiResult<ContentId> {
     match ContentId::parse(text) {
         Some(id) => Ok(id),
         None => {

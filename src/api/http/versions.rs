@@ -5,16 +5,17 @@ use axum::http::HeaderMap;
 use serde::Deserialize;
 
 use super::conditional::expected;
-use super::request::{Json, Keyed, LockHeader, Query, file_ref, paging, path};
+use super::request::{Json, KeyedCaller, LockHeader, Query, file_ref, paging, path};
 use super::view;
 use crate::error::HttpResult;
 use crate::media_type;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query;
 use ringmaster_domain::{FileId, Version};
-use ringmaster_protocol::api::{FileName, Kind, Stat};
+use ringmaster_protocol::api::{EntryInfo, EntryKindName, FileSelector};
 use ringmaster_protocol::versions::{
-    Emptied, EmptyTrash, RestoreTrashed, RestoreVersion, Trash, TrashEntry, VersionInfo, Versions,
+    EmptyTrashRequest, EmptyTrashResponse, RestoreTrashedRequest, RestoreVersionRequest, TrashEntry, TrashList,
+    VersionInfo, VersionList,
 };
 
 #[derive(Deserialize)]
@@ -32,9 +33,9 @@ pub(crate) struct TrashQuery {
     limit: Option<usize>,
 }
 
-pub(crate) async fn versions(caller: Caller, Query(asked): Query<VersionsQuery>) -> HttpResult<Body<Versions>> {
-    let page = paging(asked.cursor, asked.limit)?;
-    let file = file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?;
+pub(crate) async fn versions(caller: Caller, Query(params): Query<VersionsQuery>) -> HttpResult<Body<VersionList>> {
+    let page = paging(params.cursor, params.limit)?;
+    let file = file_ref(&FileSelector { file_id: params.file_id, path: params.path, owner: params.owner })?;
     let page = caller.versions(file.clone(), page).await?;
     let path = caller.stat(file).await?.path;
     let name = path.components().last().map_or("", String::as_str);
@@ -47,15 +48,15 @@ pub(crate) async fn versions(caller: Caller, Query(asked): Query<VersionsQuery>)
         made_at: view::time(version.made_at),
         kept_until: version.kept_until.map(view::time),
     };
-    Ok(Body(Versions { versions: page.versions.into_iter().map(row).collect(), next_cursor: page.next }))
+    Ok(Body(VersionList { versions: page.versions.into_iter().map(row).collect(), next_cursor: page.next }))
 }
 
 pub(crate) async fn restore_version(
-    Keyed(caller): Keyed,
+    KeyedCaller(caller): KeyedCaller,
     lock: LockHeader,
     headers: HeaderMap,
-    Json(body): Json<RestoreVersion>,
-) -> HttpResult<Body<Stat>> {
+    Json(body): Json<RestoreVersionRequest>,
+) -> HttpResult<Body<EntryInfo>> {
     let file = file_ref(&body.file)?;
     let precondition = expected(&caller, &file, &headers).await?.precondition();
     let lock = lock.proof(body.lock_token);
@@ -63,26 +64,32 @@ pub(crate) async fn restore_version(
     Ok(Body(view::stat(&restored)))
 }
 
-pub(crate) async fn trash(caller: Caller, Query(asked): Query<TrashQuery>) -> HttpResult<Body<Trash>> {
-    let page = caller.trash(paging(asked.cursor, asked.limit)?).await?;
+pub(crate) async fn trash(caller: Caller, Query(params): Query<TrashQuery>) -> HttpResult<Body<TrashList>> {
+    let page = caller.trash(paging(params.cursor, params.limit)?).await?;
     let row = |entry: query::TrashStat| TrashEntry {
         file_id: entry.file_id.0,
         path: entry.path.to_string(),
-        kind: if entry.size.is_some() { Kind::File } else { Kind::Directory },
+        kind: if entry.size.is_some() { EntryKindName::File } else { EntryKindName::Directory },
         size: entry.size,
         deleted_by: entry.deleted_by,
         deleted_at: view::time(entry.deleted_at),
         kept_until: view::time(entry.kept_until),
     };
-    Ok(Body(Trash { entries: page.entries.into_iter().map(row).collect(), next_cursor: page.next }))
+    Ok(Body(TrashList { entries: page.entries.into_iter().map(row).collect(), next_cursor: page.next }))
 }
 
-pub(crate) async fn restore_trashed(Keyed(caller): Keyed, Json(body): Json<RestoreTrashed>) -> HttpResult<Body<Stat>> {
+pub(crate) async fn restore_trashed(
+    KeyedCaller(caller): KeyedCaller,
+    Json(body): Json<RestoreTrashedRequest>,
+) -> HttpResult<Body<EntryInfo>> {
     let to = body.to.as_deref().map(path).transpose()?;
     Ok(Body(view::stat(&caller.restore_trashed(FileId(body.file_id), to).await?)))
 }
 
-pub(crate) async fn empty_trash(Keyed(caller): Keyed, Json(body): Json<EmptyTrash>) -> HttpResult<Body<Emptied>> {
+pub(crate) async fn empty_trash(
+    KeyedCaller(caller): KeyedCaller,
+    Json(body): Json<EmptyTrashRequest>,
+) -> HttpResult<Body<EmptyTrashResponse>> {
     let emptied = caller.empty_trash(body.file_id.map(FileId)).await?;
-    Ok(Body(Emptied { removed: emptied.removed, more: emptied.more }))
+    Ok(Body(EmptyTrashResponse { removed: emptied.removed, more: emptied.more }))
 }

@@ -1,35 +1,35 @@
 //! Converts the domain's query results to the API's JSON types.
 
 use crate::media_type;
-use ringmaster_domain::response::{Access, ContentStat, LockStat, Stat};
+use ringmaster_domain::response::{AccessLevel, ContentStat, LockStat, Stat};
 use ringmaster_domain::{Depth, Permission, WallTime};
 use ringmaster_protocol::api;
 use ringmaster_protocol::sharing::SharePermission;
 
 /// RFC 3339 in UTC, to the millisecond.
 pub(crate) fn time(at: WallTime) -> String {
-    api::time(at)
+    api::format_time(at)
 }
 
 /// An entry with its replicas.
-pub(crate) fn stat(stat: &Stat) -> api::Stat {
+pub(crate) fn stat(stat: &Stat) -> api::EntryInfo {
     let replicas = stat.content.as_ref().map(replicas);
-    api::Stat { replicas: Some(replicas.unwrap_or_default()), ..listed(stat) }
+    api::EntryInfo { replicas: Some(replicas.unwrap_or_default()), ..listed(stat) }
 }
 
 /// An entry as a listing shows it.
-pub(crate) fn listed(stat: &Stat) -> api::Stat {
+pub(crate) fn listed(stat: &Stat) -> api::EntryInfo {
     let content = stat.content.as_ref();
-    api::Stat {
+    api::EntryInfo {
         file_id: stat.file_id.0,
         path: stat.path.to_string(),
-        kind: if content.is_some() { api::Kind::File } else { api::Kind::Directory },
+        kind: if content.is_some() { api::EntryKindName::File } else { api::EntryKindName::Directory },
         owner: stat.owner.clone(),
         owner_id: stat.owner_id.0,
         permission: match stat.access {
-            Access::Owner => api::PermissionName::Owner,
-            Access::Write => api::PermissionName::Write,
-            Access::Read => api::PermissionName::Read,
+            AccessLevel::Owner => api::PermissionName::Owner,
+            AccessLevel::Write => api::PermissionName::Write,
+            AccessLevel::Read => api::PermissionName::Read,
         },
         version: content.map(|content| content.version.0),
         size: content.map(|content| content.size),

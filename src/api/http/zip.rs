@@ -19,33 +19,33 @@ use futures_util::{StreamExt, stream};
 
 use super::request::{Query, file_ref};
 pub(super) use super::tickets::selection::name_of;
-use super::tickets::selection::{Entry, PAGE, PREFIX, expand};
-use super::tickets::{Reader, attachment};
+use super::tickets::selection::{PAGE_SIZE, PREFIX, ZipSourceEntry, expand};
+use super::tickets::{DownloadCaller, attachment};
 use crate::error::HttpResult;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::{Paging, path_ref};
-use ringmaster_directory::transfer::download::Download;
+use ringmaster_directory::service::files::{PageParams, path_ref};
+use ringmaster_directory::transfer::download::DownloadStream;
 use ringmaster_domain::FileId;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::FileRef;
-use ringmaster_protocol::api::FileName;
+use ringmaster_protocol::api::FileSelector;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::versions::ZipName;
-use writer::Writer;
+use ringmaster_protocol::versions::ZipQuery;
+use writer::ZipWriter;
 
 /// Maximum entries per archive. The metadata of each stays in memory until the archive ends.
-const MOST: usize = 50_000;
+const MAX_ENTRIES: usize = 50_000;
 /// Output is buffered until it reaches this size or the archive ends.
-const TOGETHER: usize = 64 * 1024;
+const MIN_CHUNK_BYTES: usize = 64 * 1024;
 
-pub(crate) async fn zip(Reader(caller): Reader, Query(asked): Query<ZipName>) -> HttpResult<Response> {
-    let name = FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner };
+pub(crate) async fn zip(DownloadCaller(caller): DownloadCaller, Query(query): Query<ZipQuery>) -> HttpResult<Response> {
+    let name = FileSelector { file_id: query.file_id, path: query.path, owner: query.owner };
     let directory = caller.stat(file_ref(&name)?).await?;
     if directory.content.is_some() {
         return Err(ApiError::invalid("the path is a file, not a directory: download it with GET /read").into());
     }
-    Ok(archive(caller, &directory, asked.names.as_deref(), asked.download).await?)
+    Ok(archive(caller, &directory, query.names.as_deref(), query.download).await?)
 }
 
 /// Streams a directory as an archive, which a browser saves as `download_name`.
@@ -53,12 +53,13 @@ pub(super) async fn archive(
     caller: Caller,
     directory: &Stat,
     names: Option<&str>,
-    kept_as: Option<String>,
+    download_name: Option<String>,
 ) -> ApiResult<Response> {
-    let called = name_of(directory);
-    let kept_as = kept_as.unwrap_or_else(|| format!("{}.zip", if called.is_empty() { "files" } else { called }));
-    let entries = Walk::over(&caller, directory, names).await?;
-    let archive = Archive { caller, left: entries.into_iter(), open: None, writer: Some(Writer::default()) };
+    let dir_name = name_of(directory);
+    let download_name =
+        download_name.unwrap_or_else(|| format!("{}.zip", if dir_name.is_empty() { "files" } else { dir_name }));
+    let entries = ZipEntryCollector::collect(&caller, directory, names).await?;
+    let archive = ZipStream { caller, remaining: entries.into_iter(), open: None, writer: Some(ZipWriter::default()) };
     let bytes = stream::try_unfold(archive, |mut archive| async move {
         let bytes = archive.next().await.inspect_err(|error| {
             tracing::warn!(error = error.detail, cause = ?error.cause, "a zip download was interrupted");
@@ -69,7 +70,7 @@ pub(super) async fn archive(
     let mut response = Body::from_stream(bytes).into_response();
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/zip"));
-    headers.insert(header::CONTENT_DISPOSITION, attachment(&kept_as)?);
+    headers.insert(header::CONTENT_DISPOSITION, attachment(&download_name)?);
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("private, no-store"));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     Ok(response)
@@ -77,48 +78,49 @@ pub(super) async fn archive(
 
 /// Finds the entries of an archive.
 #[derive(Default)]
-struct Walk {
-    found: Vec<Entry>,
+struct ZipEntryCollector {
+    found: Vec<ZipSourceEntry>,
     /// The number of entries in `found` that have their final names. The others belong to the directory that is being
     /// listed.
-    named: usize,
+    named_count: usize,
     /// Directories that are still to be listed, with their names in the archive.
-    left: Vec<(FileId, String)>,
+    remaining: Vec<(FileId, String)>,
 }
 
-impl Walk {
-    async fn over(caller: &Caller, directory: &Stat, names: Option<&str>) -> ApiResult<Vec<Entry>> {
+impl ZipEntryCollector {
+    async fn collect(caller: &Caller, directory: &Stat, names: Option<&str>) -> ApiResult<Vec<ZipSourceEntry>> {
         let mut walk = Self::default();
         if let Some(text) = names.filter(|names| names.starts_with(PREFIX)) {
             for entry in expand(caller, directory, text).await? {
                 walk.add(entry)?;
             }
         } else if let Some(names) = names {
-            let (above, mut seen) = (directory.path.to_string(), HashSet::new());
+            let (parent, mut seen) = (directory.path.to_string(), HashSet::new());
             for name in names.split('/') {
                 if !seen.insert(name) {
                     continue;
                 }
-                let path = format!("{}/{name}", above.trim_end_matches('/'));
+                let path = format!("{}/{name}", parent.trim_end_matches('/'));
                 let at = path_ref(&path, Some(&directory.owner))?;
-                walk.add(Entry::of(&caller.stat(FileRef::Path(at)).await?))?;
+                walk.add(ZipSourceEntry::of(&caller.stat(FileRef::Path(at)).await?))?;
             }
         } else if directory.path.is_root() {
-            walk.left.push((directory.file_id, String::new()));
+            walk.remaining.push((directory.file_id, String::new()));
         } else {
-            walk.add(Entry::of(directory))?;
+            walk.add(ZipSourceEntry::of(directory))?;
         }
         walk.name_added("");
-        while let Some((directory, name)) = walk.left.pop() {
+        while let Some((directory, name)) = walk.remaining.pop() {
             let mut cursor = Some(None);
             while let Some(from) = cursor.take() {
-                let page = match caller.list(FileRef::Id(directory), Paging { cursor: from, limit: PAGE }).await {
-                    Err(error) if matches!(error.code, Code::NotFound | Code::Forbidden) => break,
-                    page => page?,
-                };
+                let page =
+                    match caller.list(FileRef::Id(directory), PageParams { cursor: from, limit: PAGE_SIZE }).await {
+                        Err(error) if matches!(error.code, Code::NotFound | Code::Forbidden) => break,
+                        page => page?,
+                    };
                 cursor = page.next.map(Some);
                 for stat in &page.stats {
-                    walk.add(Entry::of(stat))?;
+                    walk.add(ZipSourceEntry::of(stat))?;
                 }
             }
             walk.name_added(&name);
@@ -126,8 +128,8 @@ impl Walk {
         Ok(walk.found)
     }
 
-    fn add(&mut self, entry: Entry) -> ApiResult<()> {
-        if self.found.len() == MOST {
+    fn add(&mut self, entry: ZipSourceEntry) -> ApiResult<()> {
+        if self.found.len() == MAX_ENTRIES {
             let detail = "a zip archive is limited to 50,000 files and directories: select fewer, or use \
                           `ringmaster get -r`";
             return Err(ApiError::invalid(detail));
@@ -138,34 +140,34 @@ impl Walk {
 
     /// Assigns archive names to the entries of the directory `parent`. Collisions can be detected only once all its
     /// entries are known.
-    fn name_added(&mut self, above: &str) {
-        let added = &mut self.found[self.named..];
+    fn name_added(&mut self, parent: &str) {
+        let added = &mut self.found[self.named_count..];
         let safe = names::portable(&added.iter().map(|entry| entry.name.as_str()).collect::<Vec<_>>());
         for (entry, name) in added.iter_mut().zip(safe) {
-            entry.name = format!("{above}{name}");
+            entry.name = format!("{parent}{name}");
             if entry.is_directory {
                 entry.name.push('/');
-                self.left.push((entry.file_id, entry.name.clone()));
+                self.remaining.push((entry.file_id, entry.name.clone()));
             }
         }
-        self.named = self.found.len();
+        self.named_count = self.found.len();
     }
 }
 
 /// An archive that is being sent.
-struct Archive {
+struct ZipStream {
     caller: Caller,
-    left: IntoIter<Entry>,
+    remaining: IntoIter<ZipSourceEntry>,
     /// The rest of the current file.
-    open: Option<Download>,
+    open: Option<DownloadStream>,
     /// `None` once the end has been written.
-    writer: Option<Writer>,
+    writer: Option<ZipWriter>,
 }
 
-impl Archive {
+impl ZipStream {
     async fn next(&mut self) -> ApiResult<Option<Bytes>> {
         let Some(writer) = &mut self.writer else { return Ok(None) };
-        while writer.pending() < TOGETHER {
+        while writer.pending() < MIN_CHUNK_BYTES {
             if let Some(open) = &mut self.open {
                 if let Some(bytes) = open.next().await {
                     writer.write(&bytes.map_err(ApiError::internal)?).map_err(ApiError::internal)?;
@@ -173,10 +175,10 @@ impl Archive {
                     self.open = None;
                     writer.end_file().map_err(ApiError::internal)?;
                 }
-            } else if let Some(entry) = self.left.next() {
+            } else if let Some(entry) = self.remaining.next() {
                 self.open = begin(&self.caller, &entry, writer).await?;
             } else {
-                return Ok(self.writer.take().map(Writer::finish));
+                return Ok(self.writer.take().map(ZipWriter::finish));
             }
         }
         Ok(Some(writer.take()))
@@ -184,14 +186,14 @@ impl Archive {
 }
 
 /// Writes the header of an entry and opens its bytes. An entry without bytes is complete afterwards.
-async fn begin(caller: &Caller, entry: &Entry, writer: &mut Writer) -> ApiResult<Option<Download>> {
+async fn begin(caller: &Caller, entry: &ZipSourceEntry, writer: &mut ZipWriter) -> ApiResult<Option<DownloadStream>> {
     if entry.is_directory {
         writer.add_directory(&entry.name, entry.modified_at).map_err(ApiError::internal)?;
         return Ok(None);
     }
     let opened = caller.open(FileRef::Id(entry.file_id), None, |stat, content| {
-        let said = content.attributes.as_ref().and_then(|attributes| attributes.mtime);
-        Ok(((said.unwrap_or(stat.modified_at), content.size), 0..content.size))
+        let mtime = content.attributes.as_ref().and_then(|attributes| attributes.mtime);
+        Ok(((mtime.unwrap_or(stat.modified_at), content.size), 0..content.size))
     });
     let ((modified_at, size), bytes) = match opened.await {
         // A bucket policy can deny single files of a shared folder.

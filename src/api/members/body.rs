@@ -14,16 +14,16 @@ const DEADLINE: Duration = Duration::from_secs(8);
 
 /// # Errors
 /// 400 for a body of more than `max_bytes`. 503 for an interrupted or late body, which is a network fault.
-pub(super) async fn read(body: Body, most_bytes: usize) -> ApiResult<Vec<u8>> {
+pub(super) async fn read(body: Body, max_bytes: usize) -> ApiResult<Vec<u8>> {
     let incomplete = || ApiError::new(Code::Overloaded, "the body did not arrive completely: send it again");
     let reading = async {
-        let (mut pieces, mut bytes) = (body.into_data_stream(), Vec::new());
-        while let Some(piece) = pieces.next().await {
-            let piece = piece.map_err(|error| incomplete().because(error))?;
-            if bytes.len() + piece.len() > most_bytes {
-                return Err(ApiError::invalid(format!("send at most {most_bytes} bytes")));
+        let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
+        while let Some(chunk) = chunks.next().await {
+            let chunk = chunk.map_err(|error| incomplete().because(error))?;
+            if bytes.len() + chunk.len() > max_bytes {
+                return Err(ApiError::invalid(format!("send at most {max_bytes} bytes")));
             }
-            bytes.extend_from_slice(&piece);
+            bytes.extend_from_slice(&chunk);
         }
         Ok(bytes)
     };

@@ -6,27 +6,27 @@ use axum::http::request::Parts;
 use crate::error::HttpError;
 use crate::http::state::ApiState;
 use ringmaster_directory::error::ApiError;
-use ringmaster_directory::membership::FileServer;
+use ringmaster_directory::membership::FileServerCaller;
 use ringmaster_domain::placement::{MACHINE_NAME_RULE, is_machine_name};
-use ringmaster_protocol::generation::Stamp;
+use ringmaster_protocol::generation::GenerationStamp;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::registration::{DISK_HEADER, LOAD_HEADER, MACHINE_HEADER, MAX_DISK_BYTES};
-use ringmaster_trust::{Identity, Proven};
+use ringmaster_trust::{AuthenticatedPeer, MemberIdentity};
 
 /// The lock service.
-pub(crate) struct LockService;
+pub(crate) struct LockServiceCaller;
 
 /// A person with the cluster secret.
-pub(crate) struct Operator;
+pub(crate) struct OperatorCaller;
 
-impl FromRequestParts<ApiState> for FileServer {
+impl FromRequestParts<ApiState> for FileServerCaller {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
-        match parts.extensions.get::<Proven>() {
-            Some(Proven { identity: Identity::FileServer(uuid), key, .. }) => {
+        match parts.extensions.get::<AuthenticatedPeer>() {
+            Some(AuthenticatedPeer { identity: MemberIdentity::FileServer(uuid), key, .. }) => {
                 // A file server from a release without generations sends no stamp, and is accepted.
-                let stamp = Stamp::read(|name| parts.headers.get(name).map(|value| value.as_bytes()));
+                let stamp = GenerationStamp::read(|name| parts.headers.get(name).map(|value| value.as_bytes()));
                 if let Some(stamp) = stamp.map_err(ApiError::invalid)? {
                     node.check_generation(stamp)?;
                 }
@@ -34,31 +34,33 @@ impl FromRequestParts<ApiState> for FileServer {
                 let server = Self::new(node.0.clone(), *uuid, *key).under_load(load);
                 Ok(server.on_machine(machine(parts)?).on_disk(disk(parts)))
             }
-            proven => Err(refused(proven, "file servers: give this server a join token").into()),
+            peer => Err(wrong_caller(peer, "file servers: give this server a join token").into()),
         }
     }
 }
 
-impl FromRequestParts<ApiState> for LockService {
+impl FromRequestParts<ApiState> for LockServiceCaller {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
-        match parts.extensions.get::<Proven>() {
-            Some(Proven { identity: Identity::LockService | Identity::FileServer(_), .. }) => Ok(Self),
-            proven => {
-                Err(refused(proven, "the lock service: create its certificate with `ringmaster certificate`").into())
+        match parts.extensions.get::<AuthenticatedPeer>() {
+            Some(AuthenticatedPeer {
+                identity: MemberIdentity::LockService | MemberIdentity::FileServer(_), ..
+            }) => Ok(Self),
+            peer => {
+                Err(wrong_caller(peer, "the lock service: create its certificate with `ringmaster certificate`").into())
             }
         }
     }
 }
 
-impl FromRequestParts<ApiState> for Operator {
+impl FromRequestParts<ApiState> for OperatorCaller {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
-        match parts.extensions.get::<Proven>() {
-            Some(Proven { identity: Identity::Operator, .. }) => Ok(Self),
-            proven => Err(refused(proven, "operators with the cluster secret: use the command line").into()),
+        match parts.extensions.get::<AuthenticatedPeer>() {
+            Some(AuthenticatedPeer { identity: MemberIdentity::Operator, .. }) => Ok(Self),
+            peer => Err(wrong_caller(peer, "operators with the cluster secret: use the command line").into()),
         }
     }
 }
@@ -76,17 +78,17 @@ fn disk(parts: &Parts) -> Option<String> {
     ((1..=MAX_DISK_BYTES).contains(&path.len()) && !path.contains(char::is_control)).then(|| path.to_owned())
 }
 
-fn refused(proven: Option<&Proven>, whose: &str) -> ApiError {
-    match proven {
+fn wrong_caller(peer: Option<&AuthenticatedPeer>, audience: &str) -> ApiError {
+    match peer {
         None => ApiError::new(
             Code::Unauthenticated,
-            format!("no client certificate was presented; this endpoint is for {whose}"),
+            format!("no client certificate was presented; this endpoint is for {audience}"),
         ),
-        Some(proven) => {
-            let who = proven.identity.describe();
+        Some(peer) => {
+            let identity = peer.identity.describe();
             ApiError::new(
                 Code::Forbidden,
-                format!("the client certificate identifies {who}; this endpoint is for {whose}"),
+                format!("the client certificate identifies {identity}; this endpoint is for {audience}"),
             )
         }
     }

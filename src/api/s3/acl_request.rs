@@ -4,7 +4,7 @@ use http::HeaderMap;
 use s3s::dto::{AccessControlPolicy, Grant, Type};
 use s3s::{S3Result, s3_error};
 
-use super::error::{About, of};
+use super::error::{S3ResourceKind, to_s3};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::UserId;
 use ringmaster_domain::iam::{AclRequest, CannedAcl, MAX_ACL_GRANTS};
@@ -23,7 +23,7 @@ const GRANT_HEADERS: [(&str, AclPermission); 5] = [
 ];
 
 /// A grantee as the request names it.
-enum Named {
+enum GranteeName {
     Group(AclGrantee),
     /// An id or a name.
     Id(String),
@@ -32,14 +32,14 @@ enum Named {
 }
 
 /// An ACL whose grantees are not yet looked up.
-pub(super) struct Stated(Form);
+pub(super) struct UnresolvedAcl(UnresolvedAclKind);
 
-enum Form {
+enum UnresolvedAclKind {
     Canned(CannedAcl),
-    Grants(Vec<(Named, AclPermission)>),
+    Grants(Vec<(GranteeName, AclPermission)>),
 }
 
-impl Stated {
+impl UnresolvedAcl {
     /// `None` if the request has no ACL headers.
     pub(super) fn in_headers(headers: &HeaderMap) -> S3Result<Option<Self>> {
         let mut grants = Vec::new();
@@ -52,7 +52,7 @@ impl Stated {
         }
         let mut values = headers.get_all("x-amz-acl").iter().filter(|value| !value.is_empty());
         let Some(value) = values.next() else {
-            return Ok((!grants.is_empty()).then_some(Self(Form::Grants(grants))));
+            return Ok((!grants.is_empty()).then_some(Self(UnresolvedAclKind::Grants(grants))));
         };
         if !grants.is_empty() {
             return Err(s3_error!(
@@ -64,19 +64,19 @@ impl Stated {
         let canned = canned.ok_or_else(|| {
             s3_error!(InvalidArgument, "x-amz-acl must be one of {}", CannedAcl::ALL.map(CannedAcl::name).join(", "))
         })?;
-        Ok(Some(Self(Form::Canned(canned))))
+        Ok(Some(Self(UnresolvedAclKind::Canned(canned))))
     }
 
     /// The ACL of `PutBucketAcl` or `PutObjectAcl`, for a bucket or object that belongs to `owner`.
     pub(super) fn in_request(headers: &HeaderMap, body: Option<AccessControlPolicy>, owner: UserId) -> S3Result<Self> {
         match (Self::in_headers(headers)?, body) {
-            (Some(stated), None) => Ok(stated),
+            (Some(acl), None) => Ok(acl),
             (None, Some(body)) => {
                 if body.owner.and_then(|named| named.id).is_some_and(|id| id != owner.to_string()) {
                     return Err(s3_error!(AccessDenied, "an ACL cannot change the owner, whose ID is {owner}"));
                 }
                 let grants = body.grants.into_iter().flatten().map(body_grant).collect::<S3Result<_>>()?;
-                Ok(Self(Form::Grants(grants)))
+                Ok(Self(UnresolvedAclKind::Grants(grants)))
             }
             (Some(_), Some(_)) => {
                 Err(s3_error!(UnexpectedContent, "send the ACL in headers or in the body, not in both"))
@@ -88,38 +88,41 @@ impl Stated {
     }
 
     /// Whether the ACL may grant access to anyone other than `users`.
-    pub(super) fn reaches_beyond(&self, users: &[UserId]) -> bool {
+    pub(super) fn may_grant_beyond(&self, users: &[UserId]) -> bool {
         let is_listed = |id: &str| id.parse().is_ok_and(|id| users.contains(&UserId(id)));
         match &self.0 {
-            Form::Canned(canned) => users.iter().any(|user| canned.acl(*user, *user).is_public()),
-            Form::Grants(grants) => !grants.iter().all(|(named, _)| matches!(named, Named::Id(id) if is_listed(id))),
+            UnresolvedAclKind::Canned(canned) => users.iter().any(|user| canned.acl(*user, *user).is_public()),
+            UnresolvedAclKind::Grants(grants) => {
+                !grants.iter().all(|(named, _)| matches!(named, GranteeName::Id(id) if is_listed(id)))
+            }
         }
     }
 
     /// Looks up the grantees. A canned ACL needs no read.
     pub(super) async fn resolve(self, caller: &Caller) -> S3Result<AclRequest> {
         let grants = match self.0 {
-            Form::Canned(canned) => return Ok(AclRequest::Canned(canned)),
-            Form::Grants(grants) => grants,
+            UnresolvedAclKind::Canned(canned) => return Ok(AclRequest::Canned(canned)),
+            UnresolvedAclKind::Grants(grants) => grants,
         };
         if grants.len() > MAX_ACL_GRANTS {
             return Err(s3_error!(MalformedACLError, "an ACL may have at most {MAX_ACL_GRANTS} grants"));
         }
-        let wanted = grants.iter().filter_map(|(named, _)| match named {
-            Named::Group(_) => None,
-            Named::Id(id) => Some(PrincipalRef::parse(id)),
-            Named::Email(name) => Some(PrincipalRef::Name(name.clone())),
+        let references = grants.iter().filter_map(|(named, _)| match named {
+            GranteeName::Group(_) => None,
+            GranteeName::Id(id) => Some(PrincipalRef::parse(id)),
+            GranteeName::Email(name) => Some(PrincipalRef::Name(name.clone())),
         });
-        let wanted: Vec<PrincipalRef> = wanted.collect();
-        let mut found = caller.principals(wanted).await.map_err(|error| of(error, About::Bucket))?.into_iter();
+        let references: Vec<PrincipalRef> = references.collect();
+        let mut found =
+            caller.principals(references).await.map_err(|error| to_s3(error, S3ResourceKind::Bucket))?.into_iter();
         let mut next = || found.next().flatten().map(|principal| AclGrantee::Account(principal.id));
         let resolved = grants.into_iter().map(|(named, permission)| -> S3Result<AclGrant> {
             let grantee = match named {
-                Named::Group(group) => group,
-                Named::Id(_) => {
+                GranteeName::Group(group) => group,
+                GranteeName::Id(_) => {
                     next().ok_or_else(|| s3_error!(InvalidArgument, "a grantee's ID is not a user or group"))?
                 }
-                Named::Email(_) => next().ok_or_else(|| {
+                GranteeName::Email(_) => next().ok_or_else(|| {
                     s3_error!(
                         UnresolvableGrantByEmailAddress,
                         "users have no email addresses: give a user name or an ID"
@@ -132,33 +135,33 @@ impl Stated {
     }
 }
 
-fn group(uri: &str) -> S3Result<Named> {
+fn group(uri: &str) -> S3Result<GranteeName> {
     match uri {
-        ALL_USERS => Ok(Named::Group(AclGrantee::AllUsers)),
-        AUTHENTICATED_USERS => Ok(Named::Group(AclGrantee::AuthenticatedUsers)),
+        ALL_USERS => Ok(GranteeName::Group(AclGrantee::AllUsers)),
+        AUTHENTICATED_USERS => Ok(GranteeName::Group(AclGrantee::AuthenticatedUsers)),
         _ => Err(s3_error!(InvalidArgument, "a grantee's URI must be {ALL_USERS} or {AUTHENTICATED_USERS}")),
     }
 }
 
 /// Reads an item such as `id="7"`.
-fn header_grantee(header: &str, item: &str) -> S3Result<Named> {
+fn header_grantee(header: &str, item: &str) -> S3Result<GranteeName> {
     let (kind, value) = item.split_once('=').unwrap_or_default();
     let value = value.trim().trim_matches('"');
     match kind.trim().to_ascii_lowercase().as_str() {
-        "id" => Ok(Named::Id(value.to_owned())),
-        "emailaddress" => Ok(Named::Email(value.to_owned())),
+        "id" => Ok(GranteeName::Id(value.to_owned())),
+        "emailaddress" => Ok(GranteeName::Email(value.to_owned())),
         "uri" => group(value),
         _ => Err(s3_error!(InvalidArgument, "{header} must list grantees as id=..., uri=... or emailAddress=...")),
     }
 }
 
-fn body_grant(grant: Grant) -> S3Result<(Named, AclPermission)> {
+fn body_grant(grant: Grant) -> S3Result<(GranteeName, AclPermission)> {
     let malformed = || s3_error!(MalformedACLError, "each grant needs a valid Grantee and a valid Permission");
     let permission = grant.permission.and_then(|name| AclPermission::named(name.as_str())).ok_or_else(malformed)?;
     let grantee = grant.grantee.ok_or_else(malformed)?;
     let named = match grantee.type_.as_str() {
-        Type::CANONICAL_USER => grantee.id.map(Named::Id),
-        Type::AMAZON_CUSTOMER_BY_EMAIL => grantee.email_address.map(Named::Email),
+        Type::CANONICAL_USER => grantee.id.map(GranteeName::Id),
+        Type::AMAZON_CUSTOMER_BY_EMAIL => grantee.email_address.map(GranteeName::Email),
         Type::GROUP => grantee.uri.as_deref().map(group).transpose()?,
         _ => None,
     };

@@ -1,5 +1,5 @@
-//! The operations that are implemented, and the parameters and headers that each one acts on. [`others`] decides whether the
-//! rest of a request is ignored or refused.
+//! The operations that are implemented, and the parameters and headers that each one acts on. [`others`] decides
+//! whether the rest of a request is ignored or refused.
 //!
 //! s3s routes a request with an unknown sub-resource to the plain operation of its method, so `DELETE key?annotation`
 //! would delete the object, and it skips unknown headers.
@@ -12,16 +12,16 @@ use http::{HeaderMap, HeaderName, Method};
 use s3s::{S3Error, S3Result, s3_error};
 
 pub(super) use self::others::is_on;
-use self::others::{Names, is_listed};
+use self::others::{NamePatterns, is_listed};
 use super::body::{is_algorithm, is_checksum_header};
 use super::version_ids;
 
 /// Headers that every operation acts on.
-const COMMON: Names =
+const COMMON: NamePatterns =
     &["x-amz-content-sha256", "x-amz-date", "x-amz-decoded-content-length", "x-amz-expected-bucket-owner"];
 /// `check_checksums` narrows the prefix down to the algorithms that are verified.
-const CHECKSUMS: Names = &["x-amz-checksum-", "x-amz-sdk-checksum-algorithm", "x-amz-trailer"];
-const ACL: Names = &[
+const CHECKSUMS: NamePatterns = &["x-amz-checksum-", "x-amz-sdk-checksum-algorithm", "x-amz-trailer"];
+const ACL: NamePatterns = &[
     "x-amz-acl",
     "x-amz-grant-full-control",
     "x-amz-grant-read",
@@ -29,11 +29,12 @@ const ACL: Names = &[
     "x-amz-grant-write",
     "x-amz-grant-write-acp",
 ];
-const DESCRIPTION: Names = &["x-amz-meta-", "x-amz-storage-class", "x-amz-tagging", "x-amz-website-redirect-location"];
-const OBJECT_LOCK: Names =
+const DESCRIPTION: NamePatterns =
+    &["x-amz-meta-", "x-amz-storage-class", "x-amz-tagging", "x-amz-website-redirect-location"];
+const OBJECT_LOCK: NamePatterns =
     &["x-amz-object-lock-legal-hold", "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date"];
-const CONDITIONS: Names = &["if-match", "if-none-match"];
-const SOURCE: Names = &[
+const CONDITIONS: NamePatterns = &["if-match", "if-none-match"];
+const SOURCE: NamePatterns = &[
     "x-amz-copy-source",
     "x-amz-copy-source-if-match",
     "x-amz-copy-source-if-modified-since",
@@ -41,15 +42,15 @@ const SOURCE: Names = &[
     "x-amz-copy-source-if-unmodified-since",
     "x-amz-source-expected-bucket-owner",
 ];
-const COPY: Names = &["x-amz-checksum-algorithm", "x-amz-metadata-directive", "x-amz-tagging-directive"];
-const BYPASS: Names = &["x-amz-bypass-governance-retention"];
+const COPY: NamePatterns = &["x-amz-checksum-algorithm", "x-amz-metadata-directive", "x-amz-tagging-directive"];
+const BYPASS: NamePatterns = &["x-amz-bypass-governance-retention"];
 /// The original date and ETag of a version, from `ringmaster import`.
-const IMPORT: Names = &["x-amz-ringmaster-import"];
+const IMPORT: NamePatterns = &["x-amz-ringmaster-import"];
 /// MinIO's request to delete all versions of a key, and everything below it.
 pub(super) const FORCE_DELETE: &str = "x-minio-force-delete";
 
 /// Headers with a fixed set of values.
-const ENUMERATIONS: [(&str, Names); 4] = [
+const ENUMERATIONS: [(&str, NamePatterns); 4] = [
     ("x-amz-checksum-type", &["COMPOSITE", "FULL_OBJECT"]),
     ("x-amz-metadata-directive", &["COPY", "REPLACE"]),
     ("x-amz-tagging-directive", &["COPY", "REPLACE"]),
@@ -57,8 +58,8 @@ const ENUMERATIONS: [(&str, Names); 4] = [
 ];
 
 /// The query parameters and the headers of an operation that changes data.
-fn of_write(operation: &str) -> Option<(Names, &'static [Names])> {
-    let lists: (Names, &'static [Names]) = match operation {
+fn write_parameters(operation: &str) -> Option<(NamePatterns, &'static [NamePatterns])> {
+    let lists: (NamePatterns, &'static [NamePatterns]) = match operation {
         "CreateBucket" => (&[], &[ACL, CHECKSUMS, &["x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]]),
         "DeleteBucket" => (&[], &[]),
         "PutBucketCors" => (&["cors"], &[CHECKSUMS]),
@@ -105,7 +106,7 @@ fn of_write(operation: &str) -> Option<(Names, &'static [Names])> {
 }
 
 /// The sub-resource of an operation that only reads. It is empty for those that have none.
-fn of_read(operation: &str) -> Option<&'static str> {
+fn read_subresource(operation: &str) -> Option<&'static str> {
     Some(match operation {
         "ListBuckets" | "HeadBucket" | "ListObjects" | "ListObjectsV2" | "ListParts" | "GetObject" | "HeadObject" => "",
         "ListObjectVersions" => "versions",
@@ -137,8 +138,9 @@ fn of_read(operation: &str) -> Option<&'static str> {
     })
 }
 
-/// Checks that every part of a request that could change its meaning is implemented. `operation` is the one that s3s chose.
-/// Returns the headers without those that a write ignores, so that these reach neither its handler nor a policy's conditions.
+/// Checks that every part of a request that could change its meaning is implemented. `operation` is the one that s3s
+/// chose. Returns the headers without those that a write ignores, so that these reach neither its handler nor a
+/// policy's conditions.
 ///
 /// # Errors
 /// `NotImplemented` for an operation, parameter or header that is not; a client error for an invalid value.
@@ -148,12 +150,13 @@ pub(super) fn check(operation: &str, method: &Method, query: &str, sent: &Arc<He
     let mut headers = sent.clone();
     others::check_archives(operation, sent)?;
     if method.is_safe() {
-        let own = of_read(operation).ok_or_else(unknown)?;
+        let subresource = read_subresource(operation).ok_or_else(unknown)?;
         others::check_decryption(operation, sent)?;
-        let found = query.find(|(name, value)| name != own && others::selects_operation(operation, name, value));
+        let found =
+            query.find(|(name, value)| name != subresource && others::selects_operation(operation, name, value));
         return found.map_or(Ok(headers), |(name, _)| Err(unknown_parameter(method, &name)));
     }
-    let (parameters, used) = of_write(operation).ok_or_else(unknown)?;
+    let (parameters, used) = write_parameters(operation).ok_or_else(unknown)?;
     for (name, value) in query {
         match &*name {
             "x-id" if value != operation => {
@@ -218,7 +221,8 @@ fn check_checksums(headers: &HeaderMap) -> S3Result<()> {
     }
 }
 
-/// The storage classes whose guarantees the only storage here meets. Archive classes would change how an object is read.
+/// The storage classes whose guarantees the only storage here meets. Archive classes would change how an object is
+/// read.
 const STORAGE_CLASSES: [&str; 6] =
     ["STANDARD", "STANDARD_IA", "ONEZONE_IA", "REDUCED_REDUNDANCY", "INTELLIGENT_TIERING", "GLACIER_IR"];
 

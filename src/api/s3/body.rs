@@ -19,17 +19,17 @@ use s3s::dto::StreamingBlob;
 use s3s::{S3Error, S3Result, TrailingHeaders, s3_error};
 
 use super::error::custom;
-use ringmaster_domain::attributes::{Algorithm, Checksum};
+use ringmaster_domain::attributes::{ChecksumKind, ClientChecksum};
 use ringmaster_domain::{Md5, Sha256};
-use ringmaster_platform::hashing::{Hasher, Md5Hasher, update_together};
+use ringmaster_platform::hashing::{Md5Hasher, Sha256Hasher, update_together};
 
 /// The checksums of S3, and the headers or trailers that they come in.
-const ALGORITHMS: [(Algorithm, &str); 5] = [
-    (Algorithm::Crc32, "x-amz-checksum-crc32"),
-    (Algorithm::Crc32c, "x-amz-checksum-crc32c"),
-    (Algorithm::Crc64Nvme, "x-amz-checksum-crc64nvme"),
-    (Algorithm::Sha1, "x-amz-checksum-sha1"),
-    (Algorithm::Sha256, "x-amz-checksum-sha256"),
+const ALGORITHMS: [(ChecksumKind, &str); 5] = [
+    (ChecksumKind::Crc32, "x-amz-checksum-crc32"),
+    (ChecksumKind::Crc32c, "x-amz-checksum-crc32c"),
+    (ChecksumKind::Crc64Nvme, "x-amz-checksum-crc64nvme"),
+    (ChecksumKind::Sha1, "x-amz-checksum-sha1"),
+    (ChecksumKind::Sha256, "x-amz-checksum-sha256"),
 ];
 
 /// Whether `name` is the header or trailer of a checksum that is verified here.
@@ -43,29 +43,29 @@ pub(super) fn is_algorithm(name: &str) -> bool {
 }
 
 /// Whether a header has the checksum of an empty body.
-pub(super) fn is_checksum_of_nothing(name: &str, value: &str) -> bool {
+pub(super) fn is_empty_body_checksum(name: &str, value: &str) -> bool {
     ALGORITHMS.iter().any(|(algorithm, header)| *header == name && digest(*algorithm, b"") == value)
 }
 
 /// The digests and the length that a client declares for a body.
-pub(super) struct Claims {
+pub(super) struct DeclaredDigests {
     /// The `x-amz-content-sha256` of a body that bypasses s3s.
     payload: Option<Sha256>,
     md5: Option<[u8; 16]>,
-    checksum: Option<Claim>,
+    checksum: Option<DeclaredChecksum>,
     /// The checksum to compute if the client sends none.
-    computed: Option<Algorithm>,
+    computed: Option<ChecksumKind>,
     /// The length in bytes, excluding the chunk framing.
     pub(super) length: Option<u64>,
 }
 
-struct Claim {
-    algorithm: Algorithm,
+struct DeclaredChecksum {
+    algorithm: ChecksumKind,
     /// The checksum in base64. `None` while it is still expected in a trailer.
     value: Option<String>,
 }
 
-impl Claims {
+impl DeclaredDigests {
     /// # Errors
     /// When a digest is malformed, or there is more than one checksum.
     pub(super) fn of(headers: &HeaderMap, length: Option<i64>) -> S3Result<Self> {
@@ -82,18 +82,18 @@ impl Claims {
                 Some(digest.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not a base64-encoded MD5 digest"))?)
             }
         };
-        let said = ALGORITHMS
-            .iter()
-            .filter_map(|(algorithm, name)| Some(Claim { algorithm: *algorithm, value: Some(text(name)?.to_owned()) }));
+        let declared = ALGORITHMS.iter().filter_map(|(algorithm, name)| {
+            Some(DeclaredChecksum { algorithm: *algorithm, value: Some(text(name)?.to_owned()) })
+        });
         let trailers = text("x-amz-trailer").unwrap_or_default().to_ascii_lowercase();
-        let behind = ALGORITHMS.iter().filter(|(_, name)| trailers.split(',').any(|trailer| trailer.trim() == *name));
-        let behind = behind.map(|(algorithm, _)| Claim { algorithm: *algorithm, value: None });
-        let mut checksums = said.chain(behind);
+        let trailing = ALGORITHMS.iter().filter(|(_, name)| trailers.split(',').any(|trailer| trailer.trim() == *name));
+        let trailing = trailing.map(|(algorithm, _)| DeclaredChecksum { algorithm: *algorithm, value: None });
+        let mut checksums = declared.chain(trailing);
         let checksum = checksums.next();
         if checksums.next().is_some() {
             return Err(s3_error!(InvalidRequest, "the request has two checksums: send one"));
         }
-        if let Some(Claim { algorithm, value: Some(value) }) = &checksum
+        if let Some(DeclaredChecksum { algorithm, value: Some(value) }) = &checksum
             && !STANDARD.decode(value).is_ok_and(|bytes| bytes.len() == algorithm.length())
         {
             return Err(s3_error!(InvalidRequest, "Value for {} header is invalid.", header(*algorithm)));
@@ -104,7 +104,7 @@ impl Claims {
 
     /// Requests that a checksum of `algorithm` be computed and reported in [`VerifiedDigests`], unless the client sends
     /// one itself.
-    pub(super) fn or_computed(self, algorithm: Option<Algorithm>) -> Self {
+    pub(super) fn or_computed(self, algorithm: Option<ChecksumKind>) -> Self {
         Self { computed: algorithm, ..self }
     }
 
@@ -114,134 +114,143 @@ impl Claims {
     }
 
     /// The algorithm of the checksum that is stored with the body.
-    fn algorithm(&self) -> Option<Algorithm> {
+    fn algorithm(&self) -> Option<ChecksumKind> {
         self.checksum.as_ref().map(|claim| claim.algorithm).or(self.computed)
     }
 }
 
 /// The header of a checksum.
-pub(super) fn header(algorithm: Algorithm) -> &'static str {
+pub(super) fn header(algorithm: ChecksumKind) -> &'static str {
     ALGORITHMS.iter().find(|(known, _)| *known == algorithm).map_or("", |(_, name)| name)
 }
 
 /// The digests of a body that has been received and verified.
 #[derive(Clone, Debug)]
-pub(super) struct Sums {
+pub(super) struct VerifiedDigests {
     pub(super) md5: Md5,
-    pub(super) checksum: Option<Checksum>,
+    pub(super) checksum: Option<ClientChecksum>,
 }
 
 /// A shared handle to the outcome of a body's verification.
 #[derive(Clone, Default)]
-pub(super) struct End(Arc<Mutex<Told>>);
+pub(super) struct BodyVerification(Arc<Mutex<BodyVerificationState>>);
 
 #[derive(Default)]
-struct Told {
+struct BodyVerificationState {
     /// An upload that has ended and is not verified yet.
-    received: Option<Received>,
-    sums: Option<Sums>,
+    received: Option<UnverifiedDigests>,
+    sums: Option<VerifiedDigests>,
     error: Option<S3Error>,
 }
 
-impl End {
+impl BodyVerification {
     /// Records why a body was cut off.
     pub(super) fn fail(&self, error: S3Error) {
-        self.told().error = Some(error);
+        self.state().error = Some(error);
     }
 
     /// Whether an upload has ended and, with these digests, matches all that its client has declared.
     pub(super) fn verify(&self, sha256: Sha256, md5: Md5) -> bool {
-        let mut told = self.told();
-        match told.received.take().map(|received| received.compare(sha256, md5)) {
-            Some(Ok(sums)) => told.sums = Some(sums),
-            Some(Err(error)) => told.error = Some(error),
+        let mut state = self.state();
+        match state.received.take().map(|received| received.compare(sha256, md5)) {
+            Some(Ok(sums)) => state.sums = Some(sums),
+            Some(Err(error)) => state.error = Some(error),
             None => {}
         }
-        told.sums.is_some()
+        state.sums.is_some()
     }
 
     /// `None` until the body is verified.
-    pub(super) fn sums(&self) -> Option<Sums> {
-        self.told().sums.clone()
+    pub(super) fn sums(&self) -> Option<VerifiedDigests> {
+        self.state().sums.clone()
     }
 
     /// Takes the error that ended the body, if any.
     pub(super) fn error(&self) -> Option<S3Error> {
-        self.told().error.take()
+        self.state().error.take()
     }
 
-    fn told(&self) -> MutexGuard<'_, Told> {
+    fn state(&self) -> MutexGuard<'_, BodyVerificationState> {
         self.0.lock()
     }
 }
 
-fn hasher(algorithm: Algorithm) -> ChecksumHasher {
+fn hasher(algorithm: ChecksumKind) -> ChecksumHasher {
     let mut sums = ChecksumHasher::default();
     match algorithm {
-        Algorithm::Crc32 => sums.crc32 = Some(s3s::crypto::Crc32::new()),
-        Algorithm::Crc32c => sums.crc32c = Some(s3s::crypto::Crc32c::new()),
-        Algorithm::Crc64Nvme => sums.crc64nvme = Some(s3s::crypto::Crc64Nvme::new()),
-        Algorithm::Sha1 => sums.sha1 = Some(s3s::crypto::Sha1::new()),
-        Algorithm::Sha256 => sums.sha256 = Some(s3s::crypto::Sha256::new()),
+        ChecksumKind::Crc32 => sums.crc32 = Some(s3s::crypto::Crc32::new()),
+        ChecksumKind::Crc32c => sums.crc32c = Some(s3s::crypto::Crc32c::new()),
+        ChecksumKind::Crc64Nvme => sums.crc64nvme = Some(s3s::crypto::Crc64Nvme::new()),
+        ChecksumKind::Sha1 => sums.sha1 = Some(s3s::crypto::Sha1::new()),
+        ChecksumKind::Sha256 => sums.sha256 = Some(s3s::crypto::Sha256::new()),
     }
     sums
 }
 
 /// Returns the hasher's checksum in base64.
-fn ended(algorithm: Algorithm, hasher: ChecksumHasher) -> String {
+fn finalize(algorithm: ChecksumKind, hasher: ChecksumHasher) -> String {
     let sums = hasher.finalize();
     let sum = match algorithm {
-        Algorithm::Crc32 => sums.checksum_crc32,
-        Algorithm::Crc32c => sums.checksum_crc32c,
-        Algorithm::Crc64Nvme => sums.checksum_crc64nvme,
-        Algorithm::Sha1 => sums.checksum_sha1,
-        Algorithm::Sha256 => sums.checksum_sha256,
+        ChecksumKind::Crc32 => sums.checksum_crc32,
+        ChecksumKind::Crc32c => sums.checksum_crc32c,
+        ChecksumKind::Crc64Nvme => sums.checksum_crc64nvme,
+        ChecksumKind::Sha1 => sums.checksum_sha1,
+        ChecksumKind::Sha256 => sums.checksum_sha256,
     };
     sum.unwrap_or_default()
 }
 
 /// The checksum of these bytes, in base64.
-pub(super) fn digest(algorithm: Algorithm, bytes: &[u8]) -> String {
+pub(super) fn digest(algorithm: ChecksumKind, bytes: &[u8]) -> String {
     let mut hasher = hasher(algorithm);
     hasher.update(bytes);
-    ended(algorithm, hasher)
+    finalize(algorithm, hasher)
 }
 
 /// A request body that computes its checksums as it is read.
-pub(super) struct Arriving {
+pub(super) struct VerifyingBody {
     body: StreamingBlob,
     trailers: Option<TrailingHeaders>,
     /// `None` after the end of the body.
-    received: Option<Received>,
+    received: Option<UnverifiedDigests>,
     /// Present only for a body that the directory does not hash.
-    hashers: Option<(Hasher, Md5Hasher)>,
+    hashers: Option<(Sha256Hasher, Md5Hasher)>,
     bytes: u64,
-    end: End,
+    verification: BodyVerification,
 }
 
 /// A body's declared digests, and the hasher for its checksum unless that is a SHA-256.
-struct Received {
-    claims: Claims,
+struct UnverifiedDigests {
+    claims: DeclaredDigests,
     checksum: ChecksumHasher,
 }
 
-impl Arriving {
+impl VerifyingBody {
     /// A body that is verified when its stream ends.
-    pub(super) fn new(body: StreamingBlob, claims: Claims, trailers: Option<TrailingHeaders>) -> (Self, End) {
-        let (upload, end) = Self::upload(body, claims, trailers);
-        (Self { hashers: Some(Default::default()), ..upload }, end)
+    pub(super) fn new(
+        body: StreamingBlob,
+        claims: DeclaredDigests,
+        trailers: Option<TrailingHeaders>,
+    ) -> (Self, BodyVerification) {
+        let (upload, verification) = Self::upload(body, claims, trailers);
+        (Self { hashers: Some(Default::default()), ..upload }, verification)
     }
 
     /// A body whose digests are compared only by [`BodyVerification::verify`].
-    pub(super) fn upload(body: StreamingBlob, claims: Claims, trailers: Option<TrailingHeaders>) -> (Self, End) {
-        let algorithm = claims.algorithm().filter(|algorithm| *algorithm != Algorithm::Sha256);
-        let received = Some(Received { claims, checksum: algorithm.map_or_else(ChecksumHasher::default, hasher) });
-        let end = End::default();
-        (Self { body, trailers, received, hashers: None, bytes: 0, end: end.clone() }, end)
+    pub(super) fn upload(
+        body: StreamingBlob,
+        claims: DeclaredDigests,
+        trailers: Option<TrailingHeaders>,
+    ) -> (Self, BodyVerification) {
+        let algorithm = claims.algorithm().filter(|algorithm| *algorithm != ChecksumKind::Sha256);
+        let received =
+            Some(UnverifiedDigests { claims, checksum: algorithm.map_or_else(ChecksumHasher::default, hasher) });
+        let verification = BodyVerification::default();
+        (Self { body, trailers, received, hashers: None, bytes: 0, verification: verification.clone() }, verification)
     }
 
     /// Checks the length and the trailers after the last byte.
-    fn complete(&mut self, mut received: Received) -> S3Result<()> {
+    fn complete(&mut self, mut received: UnverifiedDigests) -> S3Result<()> {
         if received.claims.length.is_some_and(|length| length != self.bytes) {
             return Err(s3_error!(
                 IncompleteBody,
@@ -253,15 +262,15 @@ impl Arriving {
         match self.hashers.take() {
             Some((sha256, md5)) => {
                 let sums = received.compare(sha256.finish(), Md5(u128::from_be_bytes(md5.finish())))?;
-                self.end.told().sums = Some(sums);
+                self.verification.state().sums = Some(sums);
             }
-            None => self.end.told().received = Some(received),
+            None => self.verification.state().received = Some(received),
         }
         Ok(())
     }
 
     /// Fills in a checksum that follows the body. One that was not announced is refused, because it was not computed.
-    fn read_trailers(&self, claims: &mut Claims) -> S3Result<()> {
+    fn read_trailers(&self, claims: &mut DeclaredDigests) -> S3Result<()> {
         let malformed = |message| custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message);
         let announced = claims.checksum.as_mut().filter(|claim| claim.value.is_none());
         let name = announced.as_ref().map(|claim| header(claim.algorithm));
@@ -277,26 +286,26 @@ impl Arriving {
     }
 }
 
-impl Received {
-    fn compare(self, sha256: Sha256, md5: Md5) -> S3Result<Sums> {
+impl UnverifiedDigests {
+    fn compare(self, sha256: Sha256, md5: Md5) -> S3Result<VerifiedDigests> {
         let Self { claims, checksum } = self;
         if claims.payload.is_some_and(|signed| signed != sha256) {
             return Err(payload_mismatch());
         }
-        if claims.md5.is_some_and(|said| said != md5.0.to_be_bytes()) {
+        if claims.md5.is_some_and(|declared| declared != md5.0.to_be_bytes()) {
             return Err(s3_error!(BadDigest, "the body does not match Content-MD5: send it again"));
         }
-        let Some(algorithm) = claims.algorithm() else { return Ok(Sums { md5, checksum: None }) };
+        let Some(algorithm) = claims.algorithm() else { return Ok(VerifiedDigests { md5, checksum: None }) };
         let computed = match algorithm {
-            Algorithm::Sha256 => STANDARD.encode(sha256.0),
-            _ => ended(algorithm, checksum),
+            ChecksumKind::Sha256 => STANDARD.encode(sha256.0),
+            _ => finalize(algorithm, checksum),
         };
         if claims.checksum.is_some_and(|claim| claim.value.as_ref() != Some(&computed)) {
             let name = header(algorithm);
             return Err(s3_error!(BadDigest, "the body does not match the checksum in {name}: send it again"));
         }
         let value = STANDARD.decode(computed).map_err(S3Error::internal_error)?;
-        Ok(Sums { md5, checksum: Some(Checksum { algorithm, value, composite: false }) })
+        Ok(VerifiedDigests { md5, checksum: Some(ClientChecksum { algorithm, value, composite: false }) })
     }
 }
 
@@ -306,7 +315,7 @@ fn payload_mismatch() -> S3Error {
 }
 
 /// Classifies an s3s body error by its text, because s3s does not export the error types.
-fn broken(error: &s3s::StdError) -> S3Error {
+fn body_error(error: &s3s::StdError) -> S3Error {
     let text = error.to_string();
     if text.contains("SignatureMismatch") {
         s3_error!(SignatureDoesNotMatch, "the signature of a chunk does not match")
@@ -317,7 +326,7 @@ fn broken(error: &s3s::StdError) -> S3Error {
     }
 }
 
-impl Stream for Arriving {
+impl Stream for VerifyingBody {
     type Item = Result<Bytes, String>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -332,14 +341,14 @@ impl Stream for Arriving {
                 }
                 return Poll::Ready(Some(Ok(bytes)));
             }
-            Some(Err(error)) => broken(&error),
+            Some(Err(error)) => body_error(&error),
             None => match self.received.take().map(|received| self.complete(received)) {
                 Some(Err(error)) => error,
                 Some(Ok(())) | None => return Poll::Ready(None),
             },
         };
         let text = error.to_string();
-        self.end.fail(error);
+        self.verification.fail(error);
         Poll::Ready(Some(Err(text)))
     }
 }

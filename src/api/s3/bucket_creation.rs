@@ -5,7 +5,7 @@ use s3s::xml::Deserializer;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Result, s3_error};
 
 use super::documents::CheckedDocument;
-use super::error::{About, of};
+use super::error::{S3ResourceKind, to_s3};
 use super::metadata::named_tags;
 use super::session::S3Session;
 use super::{acl, names, settings};
@@ -15,26 +15,26 @@ use ringmaster_domain::attributes::{NamedText, Tags};
 use ringmaster_domain::rows::{self, Acl, BucketChange, ObjectLockSettings, Ownership, Versioning};
 use ringmaster_protocol::problem::Code;
 
-pub(super) async fn create(door: &S3Session, request: S3Request<CreateBucketInput>) -> S3Result<CreateBucketOutput> {
+pub(super) async fn create(session: &S3Session, request: S3Request<CreateBucketInput>) -> S3Result<CreateBucketOutput> {
     let CreateBucketInput { bucket, object_lock_enabled_for_bucket, object_ownership, .. } = request.input;
     names::check_new(&bucket)?;
-    let user = door.caller.user().await.map_err(|error| of(error, About::Bucket))?;
+    let user = session.caller.user().await.map_err(|error| to_s3(error, S3ResourceKind::Bucket))?;
     let invalid = || s3_error!(InvalidArgument, "x-amz-object-ownership has an unknown value");
-    let wanted = NewBucket {
+    let requested = NewBucket {
         ownership: object_ownership.map(|name| settings::parse_ownership(&name).ok_or_else(invalid)).transpose()?,
-        acl: acl::for_new_bucket(door, &request.headers, user).await?,
+        acl: acl::for_new_bucket(session, &request.headers, user).await?,
         object_lock: object_lock_enabled_for_bucket == Some(true),
         tags: request.extensions.get::<CheckedDocument>().map(tags).transpose()?.unwrap_or_default(),
     };
-    if wanted.acl.is_some() && wanted.ownership == Some(Ownership::BucketOwnerEnforced) {
+    if requested.acl.is_some() && requested.ownership == Some(Ownership::BucketOwnerEnforced) {
         return Err(s3_error!(InvalidBucketAclWithObjectOwnership, "BucketOwnerEnforced allows only the private ACL"));
     }
     // A client that deletes expects to get its space back.
-    let keeps_nothing = matches!(door.settings.retention, BucketRetention::None);
-    match door.caller.create_bucket(bucket.clone(), keeps_nothing, wanted.changes()).await {
+    let no_retention = matches!(session.settings.retention, BucketRetention::None);
+    match session.caller.create_bucket(bucket.clone(), no_retention, requested.changes()).await {
         Ok(()) => {}
-        Err(error) if error.code == Code::AlreadyExists => check_existing(door, &bucket, &wanted, error).await?,
-        Err(error) => return Err(of(error, About::Bucket)),
+        Err(error) if error.code == Code::AlreadyExists => check_existing(session, &bucket, &requested, error).await?,
+        Err(error) => return Err(to_s3(error, S3ResourceKind::Bucket)),
     }
     Ok(CreateBucketOutput { location: Some(format!("/{bucket}")) })
 }
@@ -85,15 +85,16 @@ impl NewBucket {
 
 /// As in Amazon's `us-east-1`, creating one's own bucket again succeeds, because programs do that at each start. The
 /// request changes nothing, so it is refused if the bucket lacks a requested setting.
-async fn check_existing(door: &S3Session, name: &str, wanted: &NewBucket, refused: ApiError) -> S3Result<()> {
-    let page = door.caller.buckets(name.to_owned(), None, 1).await.map_err(|error| of(error, About::Bucket))?;
+async fn check_existing(session: &S3Session, name: &str, requested: &NewBucket, conflict: ApiError) -> S3Result<()> {
+    let page =
+        session.caller.buckets(name.to_owned(), None, 1).await.map_err(|error| to_s3(error, S3ResourceKind::Bucket))?;
     let Some(existing) = page.buckets.first().filter(|bucket| bucket.name == name) else {
-        return Err(S3Error::with_message(S3ErrorCode::BucketAlreadyExists, refused.detail));
+        return Err(S3Error::with_message(S3ErrorCode::BucketAlreadyExists, conflict.detail));
     };
-    let mut is_met = wanted.is_met_by(&existing.settings);
-    if !wanted.tags.is_empty() && existing.owner_id == page.user_id {
-        let stored = settings::read(door, name).await?.tags;
-        is_met &= stored.is_some_and(|Tags(stored)| wanted.tags.iter().all(|tag| stored.contains(tag)));
+    let mut is_met = requested.is_met_by(&existing.settings);
+    if !requested.tags.is_empty() && existing.owner_id == page.user_id {
+        let stored = settings::read(session, name).await?.tags;
+        is_met &= stored.is_some_and(|Tags(stored)| requested.tags.iter().all(|tag| stored.contains(tag)));
     }
     if !is_met {
         return Err(s3_error!(

@@ -8,14 +8,14 @@ use s3s::dto::{ETagCondition, Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
 
 /// The headers with entity tags, and whether they use the weak comparison.
-const BY_TAG: [(&str, bool); 4] = [
+const ETAG_HEADERS: [(&str, bool); 4] = [
     ("if-match", false),
     ("if-none-match", true),
     ("x-amz-copy-source-if-match", false),
     ("x-amz-copy-source-if-none-match", true),
 ];
 /// The headers with a date, and whether an invalid one is ignored, as the RFC demands. s3s refuses the others.
-const BY_DATE: [(&str, bool); 4] = [
+const DATE_HEADERS: [(&str, bool); 4] = [
     ("if-modified-since", true),
     ("if-unmodified-since", true),
     ("x-amz-copy-source-if-modified-since", false),
@@ -24,7 +24,7 @@ const BY_DATE: [(&str, bool); 4] = [
 
 /// Leaves at most one line for each condition: `*`, the tags that could match as `"a,b"`, or an IMF-fixdate.
 pub(super) fn normalize(method: &Method, headers: &mut HeaderMap) {
-    for (name, weak) in BY_TAG {
+    for (name, weak) in ETAG_HEADERS {
         let lines: Vec<_> = headers.get_all(name).iter().map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
         if lines.is_empty() {
             continue;
@@ -39,7 +39,7 @@ pub(super) fn normalize(method: &Method, headers: &mut HeaderMap) {
             headers.insert(name, value);
         }
     }
-    for (name, ignore_invalid) in BY_DATE {
+    for (name, ignore_invalid) in DATE_HEADERS {
         let mut lines = headers.get_all(name).iter();
         let Some(first) = lines.next() else { continue };
         let date = if lines.next().is_none() { date(first) } else { None };
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn s3s_parses_whatever_remains_of_malformed_conditions() {
+    fn fuzz_s3s_parses_whatever_remains_of_malformed_conditions() {
         ringmaster_testkit::fuzz::try_text(&["\"a\", W/\"b\", c", "Sun, 6 Nov 1994 09:49:37 +0100"], |text| {
             if let Some(tags) = normalized(&Method::PUT, "if-match", &[text]) {
                 assert!(tags.parse::<s3s::dto::ETagCondition>().is_ok(), "{tags}");

@@ -1,7 +1,7 @@
 //! Requests from pages on other origins (the CORS protocol of the Fetch standard).
 //!
-//! A bucket's own rules decide if it has any, and `s3.cors_origins` otherwise. They only tell the browser what a page may
-//! send and read: every request is still authorized as usual.
+//! A bucket's own rules decide if it has any, and `s3.cors_origins` otherwise. They only tell the browser what a page
+//! may send and read: every request is still authorized as usual.
 
 use axum::response::{IntoResponse, Response};
 use http::header::{
@@ -13,10 +13,10 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use s3s::{S3Result, s3_error};
 
-use super::error::{About, custom, of};
+use super::error::{S3ResourceKind, custom, to_s3};
 use super::signed;
-use ringmaster_config::Origins;
-use ringmaster_directory::node::App;
+use ringmaster_config::CorsOrigins;
+use ringmaster_directory::node::SharedNode;
 use ringmaster_directory::service::cors::rules;
 use ringmaster_domain::rows::{Cors, CorsRule};
 
@@ -24,17 +24,17 @@ pub(super) mod calls;
 
 /// The methods, exposed headers and preflight lifetime for the origins in `s3.cors_origins`.
 const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
-const EXPOSED: &str = "ETag, Accept-Ranges, Content-Range, Content-Disposition, Content-Encoding, x-amz-request-id, \
+const EXPOSED_HEADERS: &str = "ETag, Accept-Ranges, Content-Range, Content-Disposition, Content-Encoding, x-amz-request-id, \
     x-amz-checksum-crc32, x-amz-checksum-crc32c, x-amz-checksum-crc64nvme, x-amz-checksum-sha1, x-amz-checksum-sha256, \
     x-amz-mp-parts-count, x-amz-version-id, x-amz-delete-marker";
 const MAX_AGE_SECONDS: u32 = 3600;
-const VARIES: HeaderValue =
+const PREFLIGHT_VARY: HeaderValue =
     HeaderValue::from_static("Origin, Access-Control-Request-Method, Access-Control-Request-Headers");
 /// The most headers that a preflight may ask about. Each is compared with every pattern of every rule.
-const MAX_ASKED_HEADERS: usize = 100;
+const MAX_REQUESTED_HEADERS: usize = 100;
 
 /// The origin, method and headers of a cross-origin request or its preflight.
-pub(super) struct CrossOrigin {
+pub(super) struct CorsRequest {
     origin: String,
     method: String,
     /// The requested header names, in lower case.
@@ -44,37 +44,37 @@ pub(super) struct CrossOrigin {
 
 /// Responds to `OPTIONS`.
 pub(super) async fn preflight(
-    asked: Option<CrossOrigin>,
-    node: &App,
+    request: Option<CorsRequest>,
+    node: &SharedNode,
     bucket: Option<&str>,
-    origins: &Origins,
+    origins: &CorsOrigins,
 ) -> S3Result<Response> {
-    let asked = asked.filter(|asked| asked.headers.len() <= MAX_ASKED_HEADERS).ok_or_else(|| {
+    let request = request.filter(|request| request.headers.len() <= MAX_REQUESTED_HEADERS).ok_or_else(|| {
         let message =
             "a preflight needs Origin and Access-Control-Request-Method, and may ask about at most 100 headers";
         custom("BadRequest", StatusCode::BAD_REQUEST, message)
     })?;
-    let headers = match find(node, asked.presigned_key.as_ref(), bucket).await? {
-        Some(cors) => asked.by_rules(&cors).ok_or_else(|| {
+    let headers = match find(node, request.presigned_key.as_ref(), bucket).await? {
+        Some(cors) => request.by_rules(&cors).ok_or_else(|| {
             let message = "no CORS rule of the bucket allows this origin, method and headers";
             custom("AccessForbidden", StatusCode::FORBIDDEN, message)
         })?,
-        None => asked.by_setting(origins).ok_or_else(|| {
+        None => request.by_setting(origins).ok_or_else(|| {
             s3_error!(
                 AccessDenied,
                 "this origin is not allowed: give the bucket CORS rules, or add it to s3.cors_origins"
             )
         })?,
     };
-    Ok((headers, [(VARY, VARIES)], ()).into_response())
+    Ok((headers, [(VARY, PREFLIGHT_VARY)], ()).into_response())
 }
 
-async fn find(node: &App, access_key: Option<&String>, bucket: Option<&str>) -> S3Result<Option<Cors>> {
+async fn find(node: &SharedNode, access_key: Option<&String>, bucket: Option<&str>) -> S3Result<Option<Cors>> {
     let Some(bucket) = bucket else { return Ok(None) };
-    rules(node, access_key.map(String::as_str), bucket).await.map_err(|error| of(error, About::Bucket))
+    rules(node, access_key.map(String::as_str), bucket).await.map_err(|error| to_s3(error, S3ResourceKind::Bucket))
 }
 
-impl CrossOrigin {
+impl CorsRequest {
     /// `None` for a request without an origin, and for `OPTIONS` without a method.
     pub(super) fn of(head: &Parts) -> Option<Self> {
         let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
@@ -90,10 +90,10 @@ impl CrossOrigin {
     /// read.
     pub(super) async fn response_headers(
         &self,
-        node: &App,
+        node: &SharedNode,
         access_key: Option<&String>,
         bucket: Option<&str>,
-        origins: &Origins,
+        origins: &CorsOrigins,
     ) -> HeaderMap {
         let headers = match find(node, access_key.or(self.presigned_key.as_ref()), bucket).await {
             Ok(Some(cors)) => self.by_rules(&cors),
@@ -122,9 +122,9 @@ impl CrossOrigin {
         })
     }
 
-    fn by_setting(&self, origins: &Origins) -> Option<HeaderMap> {
+    fn by_setting(&self, origins: &CorsOrigins) -> Option<HeaderMap> {
         origins.has(&self.origin).then(|| {
-            let (methods, exposed_headers) = (METHODS.map(str::to_owned).to_vec(), vec![EXPOSED.to_owned()]);
+            let (methods, exposed_headers) = (METHODS.map(str::to_owned).to_vec(), vec![EXPOSED_HEADERS.to_owned()]);
             let max_age_seconds = Some(MAX_AGE_SECONDS);
             self.allow(&self.origin, &CorsRule { methods, exposed_headers, max_age_seconds, ..CorsRule::default() })
         })
@@ -156,26 +156,26 @@ fn matches(pattern: &str, text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn ask(origin: &str, method: &str, headers: &str) -> CrossOrigin {
+    fn preflight_request(origin: &str, method: &str, headers: &str) -> CorsRequest {
         let request = http::Request::options("/photos/june.jpg?X-Amz-Credential=AK%2F20260101")
             .header(ORIGIN, origin)
             .header(ACCESS_CONTROL_REQUEST_METHOD, method)
             .header(ACCESS_CONTROL_REQUEST_HEADERS, headers);
-        CrossOrigin::of(&request.body(()).expect("a request").into_parts().0).expect("a preflight")
+        CorsRequest::of(&request.body(()).expect("a request").into_parts().0).expect("a preflight")
     }
 
     #[test]
     fn the_setting_allows_exactly_its_origins() {
-        let origins = Origins::Listed(vec!["https://photos.example.org".parse().expect("an origin")]);
-        let asked = ask("https://photos.example.org", "PUT", "Authorization, x-amz-date");
-        assert_eq!(asked.presigned_key.as_deref(), Some("AK"));
-        let headers = asked.by_setting(&origins).expect("it is listed");
+        let origins = CorsOrigins::Listed(vec!["https://photos.example.org".parse().expect("an origin")]);
+        let request = preflight_request("https://photos.example.org", "PUT", "Authorization, x-amz-date");
+        assert_eq!(request.presigned_key.as_deref(), Some("AK"));
+        let headers = request.by_setting(&origins).expect("it is listed");
         assert_eq!(headers[ACCESS_CONTROL_ALLOW_ORIGIN], "https://photos.example.org");
         assert_eq!(headers[ACCESS_CONTROL_ALLOW_HEADERS], "authorization,x-amz-date");
         for origin in ["http://photos.example.org", "https://photos.example.org:8443", "null"] {
-            assert!(ask(origin, "PUT", "").by_setting(&origins).is_none(), "{origin}");
+            assert!(preflight_request(origin, "PUT", "").by_setting(&origins).is_none(), "{origin}");
         }
-        assert!(ask("null", "PUT", "").by_setting(&Origins::All).is_some());
+        assert!(preflight_request("null", "PUT", "").by_setting(&CorsOrigins::All).is_some());
     }
 
     #[test]
@@ -188,7 +188,7 @@ mod tests {
         };
         let cors = Cors { rules: vec![rule("https://*.example.org", "PUT"), rule("*", "GET")] };
         let allowed = |origin, method, headers| {
-            let headers = ask(origin, method, headers).by_rules(&cors)?;
+            let headers = preflight_request(origin, method, headers).by_rules(&cors)?;
             headers[ACCESS_CONTROL_ALLOW_ORIGIN].to_str().ok().map(str::to_owned)
         };
         assert_eq!(allowed("https://a.example.org", "PUT", "x-amz-acl").as_deref(), Some("https://a.example.org"));

@@ -1,8 +1,8 @@
 //! Reads the request bodies that are documents, after the gate has admitted their request.
 //!
-//! s3s skips CDATA sections, stray text and many unknown elements, which can turn a lifecycle rule for one prefix into a rule
-//! for the whole bucket. So it never sees a client's XML: that is parsed by [`crate::xml`], checked against [`schemas`], and
-//! written again with only known elements and escaped text.
+//! s3s skips CDATA sections, stray text and many unknown elements, which can turn a lifecycle rule for one prefix into
+//! a rule for the whole bucket. So it never sees a client's XML: that is parsed by [`crate::xml`], checked against
+//! [`schemas`], and written again with only known elements and escaped text.
 
 mod schemas;
 
@@ -12,11 +12,11 @@ use http::{HeaderMap, Method};
 use roxmltree::Node;
 use s3s::{Body, HttpRequest, S3Error, S3Result, TrailingHeaders, s3_error};
 
-use self::schemas::{Content, Element};
-use super::body::{Arriving, Claims};
-use super::host::Target;
+use self::schemas::{ElementContent, ElementSchema};
+use super::body::{DeclaredDigests, VerifyingBody};
+use super::host::S3UrlTarget;
 use crate::markup::escaped;
-use crate::xml::{self, Limits, XmlError, label};
+use crate::xml::{self, XmlError, XmlLimits, label};
 use ringmaster_platform::task;
 
 /// The largest document. A list of 10,000 parts has about 3 MB.
@@ -24,9 +24,9 @@ const MAX_BYTES: usize = 8 << 20;
 /// A larger document is parsed on a blocking thread.
 const MAX_INLINE_BYTES: usize = 32 << 10;
 /// Enough for 1,000 indented objects of `DeleteObjects`, each element with a namespace declaration.
-const LIMITS: Limits = Limits { nodes: 25_000, attributes: 10_000, attributes_in_scope: 32 };
+const LIMITS: XmlLimits = XmlLimits { nodes: 25_000, attributes: 10_000, attributes_in_scope: 32 };
 /// Enough for 10,000 parts or 1,000 lifecycle rules, indented and with namespace declarations.
-const LONG_LIST_LIMITS: Limits = Limits { nodes: 250_000, attributes: 50_000, ..LIMITS };
+const LONG_LIST_LIMITS: XmlLimits = XmlLimits { nodes: 250_000, attributes: 50_000, ..LIMITS };
 
 /// The body that s3s has parsed, for a handler that needs an element for which s3s has no field.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub(super) fn is_expected(operation: &str) -> bool {
 }
 
 /// Whether s3s may route a request to an operation with a document.
-pub(super) fn is_possible(request: &HttpRequest, target: &Target) -> bool {
+pub(super) fn is_possible(request: &HttpRequest, target: &S3UrlTarget) -> bool {
     let mut query = url::form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
     let is_setting = |name: &str| matches!(name, "acl" | "legal-hold" | "retention" | "tagging");
     request.method() == Method::POST
@@ -52,10 +52,11 @@ pub(super) async fn read(
     body: Body,
     trailers: Option<TrailingHeaders>,
 ) -> S3Result<Bytes> {
-    let (mut body, end) = Arriving::new(body.into(), claims(operation, headers)?, trailers);
+    let (mut body, verification) = VerifyingBody::new(body.into(), claims(operation, headers)?, trailers);
     let mut received = Vec::new();
     while let Some(chunk) = body.next().await {
-        let chunk = chunk.map_err(|error| end.error().unwrap_or_else(|| s3_error!(IncompleteBody, "{error}")))?;
+        let chunk =
+            chunk.map_err(|error| verification.error().unwrap_or_else(|| s3_error!(IncompleteBody, "{error}")))?;
         if received.len() + chunk.len() > MAX_BYTES {
             return Err(s3_error!(MaxMessageLengthExceeded, "the document is larger than 8 MiB"));
         }
@@ -77,14 +78,14 @@ pub(super) fn tagging(text: &str) -> S3Result<Bytes> {
     rewrite(text.as_bytes(), schemas::TAGGING, LIMITS)
 }
 
-fn claims(operation: &str, headers: &HeaderMap) -> S3Result<Claims> {
+fn claims(operation: &str, headers: &HeaderMap) -> S3Result<DeclaredDigests> {
     let length = headers.get(http::header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     if operation != "CompleteMultipartUpload" {
-        return Claims::of(headers, length);
+        return DeclaredDigests::of(headers, length);
     }
     // The checksum headers of `CompleteMultipartUpload` describe the object, not the request body.
     let md5 = headers.iter().filter(|(name, _)| name.as_str() == "content-md5");
-    Claims::of(&md5.map(|(name, value)| (name.clone(), value.clone())).collect(), length)
+    DeclaredDigests::of(&md5.map(|(name, value)| (name.clone(), value.clone())).collect(), length)
 }
 
 impl From<XmlError> for S3Error {
@@ -93,7 +94,7 @@ impl From<XmlError> for S3Error {
     }
 }
 
-fn rewrite(body: &[u8], root: Element, limits: Limits) -> S3Result<Bytes> {
+fn rewrite(body: &[u8], root: ElementSchema, limits: XmlLimits) -> S3Result<Bytes> {
     let text = xml::decode(body)?;
     let document = xml::parse(&text, limits)?;
     let mut output = String::new();
@@ -102,24 +103,28 @@ fn rewrite(body: &[u8], root: Element, limits: Limits) -> S3Result<Bytes> {
 }
 
 /// Elements are matched by their local name, because clients send S3's namespace, older ones, or none.
-fn write_element(node: Node<'_, '_>, expected: &[Element], output: &mut String) -> S3Result<()> {
+fn write_element(node: Node<'_, '_>, expected: &[ElementSchema], output: &mut String) -> S3Result<()> {
     let Some(&(name, content)) = expected.iter().find(|(name, _)| *name == node.tag_name().name()) else {
-        let place = node.parent_element().map_or("the document", |parent| parent.tag_name().name());
-        return Err(s3_error!(MalformedXML, "{} is not allowed in {place}: correct it or remove it", label(node)));
+        let parent_name = node.parent_element().map_or("the document", |parent| parent.tag_name().name());
+        return Err(s3_error!(
+            MalformedXML,
+            "{} is not allowed in {parent_name}: correct it or remove it",
+            label(node)
+        ));
     };
     match content {
-        Content::Ignored => return Ok(()),
-        Content::Unimplemented => {
+        ElementContent::Ignored => return Ok(()),
+        ElementContent::Unimplemented => {
             if xml::text(node).is_ok_and(|text| matches!(text.trim(), "" | "false" | "Disabled")) {
                 return Ok(());
             }
             return Err(s3_error!(NotImplemented, "the element {name} is not implemented: leave it out"));
         }
-        Content::Text => {
+        ElementContent::Text => {
             write_start(node, name, output)?;
             output.push_str(&escaped(&xml::text(node)?));
         }
-        Content::Elements(children) => {
+        ElementContent::Elements(children) => {
             write_start(node, name, output)?;
             for child in xml::elements(node)? {
                 write_element(child, children, output)?;
@@ -149,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rewriting_an_accepted_document_again_changes_nothing() {
+    fn fuzz_rewriting_an_accepted_document_again_changes_nothing() {
         let valid = "<s:Tagging xmlns:s='urn:s'> <TagSet><Tag><Key>a<!---->&#13;</Key><Value><![CDATA[<]]></Value></Tag>\
                      </TagSet></s:Tagging>";
         let plain = "<Tagging><TagSet><Tag><Key>a&#13;</Key><Value>&lt;</Value></Tag></TagSet></Tagging>";

@@ -10,7 +10,7 @@ use ringmaster_protocol::problem::Code;
 
 /// The kind of resource that a request targets. It selects among S3's codes for the same error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum About {
+pub(super) enum S3ResourceKind {
     Bucket,
     Object,
     Upload,
@@ -18,13 +18,13 @@ pub(super) enum About {
 
 /// Converts an API error. Clients retry after 500, 502, 503 and 504, so only errors that a retry may resolve get those
 /// statuses.
-pub(super) fn of(error: ApiError, about: About) -> S3Error {
-    let code = match (error.code, about) {
-        (Code::NotFound, About::Bucket) => S3ErrorCode::NoSuchBucket,
-        (Code::NotFound, About::Object) => S3ErrorCode::NoSuchKey,
-        (Code::NotFound, About::Upload) => S3ErrorCode::NoSuchUpload,
-        (Code::AlreadyExists, About::Bucket) => S3ErrorCode::BucketAlreadyOwnedByYou,
-        (Code::NotEmpty, About::Bucket) => S3ErrorCode::BucketNotEmpty,
+pub(super) fn to_s3(error: ApiError, resource: S3ResourceKind) -> S3Error {
+    let code = match (error.code, resource) {
+        (Code::NotFound, S3ResourceKind::Bucket) => S3ErrorCode::NoSuchBucket,
+        (Code::NotFound, S3ResourceKind::Object) => S3ErrorCode::NoSuchKey,
+        (Code::NotFound, S3ResourceKind::Upload) => S3ErrorCode::NoSuchUpload,
+        (Code::AlreadyExists, S3ResourceKind::Bucket) => S3ErrorCode::BucketAlreadyOwnedByYou,
+        (Code::NotEmpty, S3ResourceKind::Bucket) => S3ErrorCode::BucketNotEmpty,
         (Code::InvalidPath, _) => S3ErrorCode::InvalidArgument,
         (Code::InvalidRequest, _) => S3ErrorCode::InvalidRequest,
         (Code::Unauthenticated, _) => S3ErrorCode::InvalidAccessKeyId,
@@ -58,23 +58,25 @@ pub(super) fn of(error: ApiError, about: About) -> S3Error {
         Code::StorageFull | Code::DirectoryFull | Code::QuotaExceeded => Some(StatusCode::INSUFFICIENT_STORAGE),
         _ => None,
     };
-    let mut told = S3Error::with_message(code, message(&error, about).to_owned());
+    let mut converted = S3Error::with_message(code, message(&error, resource).to_owned());
     if let Some(status) = status {
-        told.set_status_code(status);
+        converted.set_status_code(status);
     }
-    told.set_source(Box::new(Failed(error)));
-    told
+    converted.set_source(Box::new(S3ErrorSource(error)));
+    converted
 }
 
 /// The service's message without its advice about the HTTP API, which an S3 client cannot follow.
-fn message(error: &ApiError, about: About) -> &str {
+fn message(error: &ApiError, resource: S3ResourceKind) -> &str {
     let names_route =
         |hint: &str| ["GET /", "POST /", "PUT /", "PATCH", "DELETE /"].iter().any(|route| hint.contains(route));
-    match (error.code, about) {
-        (Code::NotFound, About::Bucket) => "the bucket does not exist, or the access key has no access to it",
-        (Code::NotFound, About::Object) => "the key does not exist, or the access key has no access to it",
-        (Code::NotFound, About::Upload) => "the upload does not exist: it was completed or aborted, or has expired",
-        (Code::NotEmpty, About::Bucket) => "the bucket is not empty: delete its objects first",
+    match (error.code, resource) {
+        (Code::NotFound, S3ResourceKind::Bucket) => "the bucket does not exist, or the access key has no access to it",
+        (Code::NotFound, S3ResourceKind::Object) => "the key does not exist, or the access key has no access to it",
+        (Code::NotFound, S3ResourceKind::Upload) => {
+            "the upload does not exist: it was completed or aborted, or has expired"
+        }
+        (Code::NotEmpty, S3ResourceKind::Bucket) => "the bucket is not empty: delete its objects first",
         (Code::NotEmpty, _) => "the key is a folder that is not empty",
         _ => match error.detail.rsplit_once(": ") {
             Some((problem, hint)) if names_route(hint) => problem,
@@ -93,15 +95,15 @@ pub(super) fn custom(code: &'static str, status: StatusCode, message: impl Into<
 /// The source of an S3 error. It carries the internal cause to the request log, and clients never see it.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {}", .0.code.as_str(), .0.detail)]
-pub(super) struct Failed(pub(super) ApiError);
+pub(super) struct S3ErrorSource(pub(super) ApiError);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn every_code_of_ours_has_one_of_s3_and_only_what_may_go_well_is_sent_again() {
-        let again = [
+    fn maps_every_code_and_only_transient_errors_are_retryable() {
+        let retryable = [
             Code::TooManyRequests,
             Code::Overloaded,
             Code::IssuerUnavailable,
@@ -115,13 +117,13 @@ mod tests {
             Code::IdempotencyKeyReused,
         ];
         for code in Code::ALL {
-            for about in [About::Bucket, About::Object, About::Upload] {
-                let told = of(ApiError::new(*code, "the sentence"), about);
-                let status = told.status_code().map_or(0, |status| status.as_u16());
+            for resource in [S3ResourceKind::Bucket, S3ResourceKind::Object, S3ResourceKind::Upload] {
+                let converted = to_s3(ApiError::new(*code, "the sentence"), resource);
+                let status = converted.status_code().map_or(0, |status| status.as_u16());
                 let sent_again = matches!(status, 500 | 502 | 503 | 504);
-                assert_eq!(sent_again, again.contains(code), "{code:?}: {status}");
+                assert_eq!(sent_again, retryable.contains(code), "{code:?}: {status}");
                 let is_reworded = matches!(code, Code::NotFound | Code::NotEmpty);
-                assert_eq!(told.message() != Some("the sentence"), is_reworded, "{code:?}");
+                assert_eq!(converted.message() != Some("the sentence"), is_reworded, "{code:?}");
             }
         }
     }
@@ -129,14 +131,14 @@ mod tests {
     #[test]
     fn advice_about_the_http_api_is_left_out() {
         let error = ApiError::invalid("this is a directory: list it with GET /list");
-        assert_eq!(of(error, About::Object).message(), Some("this is a directory"));
+        assert_eq!(to_s3(error, S3ResourceKind::Object).message(), Some("this is a directory"));
     }
 
     #[test]
-    fn what_is_missing_is_named() {
-        let code = |about| of(ApiError::new(Code::NotFound, ""), about).code().as_str().to_owned();
-        assert_eq!(code(About::Bucket), "NoSuchBucket");
-        assert_eq!(code(About::Object), "NoSuchKey");
-        assert_eq!(code(About::Upload), "NoSuchUpload");
+    fn not_found_names_the_missing_resource() {
+        let code = |resource| to_s3(ApiError::new(Code::NotFound, ""), resource).code().as_str().to_owned();
+        assert_eq!(code(S3ResourceKind::Bucket), "NoSuchBucket");
+        assert_eq!(code(S3ResourceKind::Object), "NoSuchKey");
+        assert_eq!(code(S3ResourceKind::Upload), "NoSuchUpload");
     }
 }

@@ -1,7 +1,8 @@
 //! Uploads from HTML forms (`POST Object`).
 //!
-//! A form is read up to its file, its signature and policy are checked, and the rest becomes a `PutObject` request whose body
-//! is the file. So the same rules, permissions and limits apply to both. s3s has its own `PostObject`, which buffers the file.
+//! A form is read up to its file, its signature and policy are checked, and the rest becomes a `PutObject` request
+//! whose body is the file. So the same rules, permissions and limits apply to both. s3s has its own `PostObject`, which
+//! buffers the file.
 
 use axum::body::Body;
 use axum::response::Response;
@@ -14,11 +15,11 @@ use s3s::xml::{Deserialize as _, Deserializer};
 use s3s::{S3Error, S3Result, s3_error};
 use url::Url;
 
-use self::parts::{Fields, File};
-use self::policy::Policy;
-use super::body::End;
+use self::parts::{PostFormFields, PostFormFile};
+use self::policy::PostPolicy;
+use super::body::BodyVerification;
 use super::documents;
-use super::host::{self, Target};
+use super::host::{self, S3UrlTarget};
 use super::metadata::is_descriptive;
 use super::signed;
 use crate::markup::escaped;
@@ -32,7 +33,7 @@ const RESERVED_IN_KEY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').r
 /// The fields of a version 4 signature.
 const V4_FIELDS: [&str; 4] = ["x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"];
 /// Headers that would turn the upload into a copy, or change how its body is read.
-const NOT_IN_FORMS: [&str; 4] =
+const FORBIDDEN_FIELDS: [&str; 4] =
     ["x-amz-copy-source", "x-amz-content-sha256", "x-amz-decoded-content-length", "x-amz-trailer"];
 
 /// Whether a request without a signature in its head is a form upload.
@@ -42,10 +43,10 @@ pub(super) fn is_upload(head: &Parts) -> bool {
 }
 
 /// A form that has been read up to the first byte of its file.
-pub(super) struct Form {
+pub(super) struct PostObjectForm {
     /// The `key` field has `${filename}` substituted, and the `bucket` field is always present.
-    fields: Fields,
-    file: File,
+    fields: PostFormFields,
+    file: PostFormFile,
 }
 
 /// A form's signature, which covers its policy.
@@ -64,18 +65,18 @@ impl FormSignature<'_> {
 }
 
 /// The `PutObject` request that a form stands for.
-pub(super) struct Upload {
+pub(super) struct FormPutRequest {
     pub(super) head: Parts,
     pub(super) body: Body,
     /// Reports why the file was cut off, such as a size outside the policy's range.
-    pub(super) end: End,
-    pub(super) success: Success,
+    pub(super) verification: BodyVerification,
+    pub(super) success: FormSuccessAction,
 }
 
-impl Form {
+impl PostObjectForm {
     /// # Errors
     /// When the form is malformed, has too much before its file, repeats a field, or lacks its key or file.
-    pub(super) async fn read(head: &Parts, target: &Target, body: Body) -> S3Result<Self> {
+    pub(super) async fn read(head: &Parts, target: &S3UrlTarget, body: Body) -> S3Result<Self> {
         let Some(bucket) = target.bucket.as_ref().filter(|_| !target.has_key) else {
             return Err(s3_error!(MethodNotAllowed, "a form must be sent to the URL of a bucket, without a key"));
         };
@@ -118,18 +119,19 @@ impl Form {
         Ok(Some(signature))
     }
 
-    /// Checks the signature and the policy, and returns the request to run. `secret` is that of a signed form's access key.
+    /// Checks the signature and the policy, and returns the request to run. `secret` is that of a signed form's access
+    /// key.
     ///
     /// # Errors
     /// When the signature is wrong, the policy is malformed, expired or not met, or a field is no valid header.
     pub(super) fn verify(
         self,
         mut head: Parts,
-        target: &Target,
+        target: &S3UrlTarget,
         is_secure: bool,
         secret: Option<&str>,
         now_ms: u64,
-    ) -> S3Result<Upload> {
+    ) -> S3Result<FormPutRequest> {
         let mut sizes = 0..=u64::MAX;
         if let Some(signature) = self.signature()? {
             let policy = self.field("policy")?;
@@ -140,17 +142,17 @@ impl Form {
             if !is_valid {
                 return Err(s3_error!(SignatureDoesNotMatch, "the signature of the form's policy is wrong"));
             }
-            sizes = Policy::parse(policy)?.check(&self.fields, now_ms)?;
+            sizes = PostPolicy::parse(policy)?.check(&self.fields, now_ms)?;
         }
         let (bucket, key) = (self.field("bucket")?, self.field("key")?);
         let path = if target.is_in_host { format!("/{key}") } else { format!("/{bucket}/{key}") };
         let path = utf8_percent_encode(&path, RESERVED_IN_KEY).to_string();
-        let success = Success::new(&self.fields, location(&head, is_secure, &path));
+        let success = FormSuccessAction::new(&self.fields, location(&head, is_secure, &path));
         head.uri = signed::with_path(&head.uri, &path)?;
         head.method = Method::PUT;
         head.headers = headers(&head.headers, &self.fields)?;
-        let (body, end) = self.file.into_body(sizes);
-        Ok(Upload { head, body, end, success })
+        let (body, verification) = self.file.into_body(sizes);
+        Ok(FormPutRequest { head, body, verification, success })
     }
 }
 
@@ -160,19 +162,19 @@ fn missing(name: &str) -> S3Error {
 
 /// The headers of the `PutObject` request. All object metadata comes from the fields, because the policy covers only
 /// those.
-fn headers(sent: &HeaderMap, fields: &Fields) -> S3Result<HeaderMap> {
+fn headers(sent: &HeaderMap, fields: &PostFormFields) -> S3Result<HeaderMap> {
     let is_about_form = |name: &str| {
         is_descriptive(name)
             || ["x-amz-", "content-", "if-"].iter().any(|start| name.starts_with(start))
             || name == "range"
     };
-    let kept = sent.iter().filter(|(name, _)| !is_about_form(name.as_str()));
-    let mut headers: HeaderMap = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
+    let retained = sent.iter().filter(|(name, _)| !is_about_form(name.as_str()));
+    let mut headers: HeaderMap = retained.map(|(name, value)| (name.clone(), value.clone())).collect();
     for (field, value) in fields {
         let (name, value) = match field.as_str() {
             "acl" => ("x-amz-acl", value.clone()),
             "tagging" if !value.is_empty() => ("x-amz-tagging", tags(value)?),
-            name if NOT_IN_FORMS.contains(&name) => {
+            name if FORBIDDEN_FIELDS.contains(&name) => {
                 return Err(s3_error!(InvalidArgument, "a form cannot have the field {name}: leave it out"));
             }
             "x-minio-fanout-list" => {
@@ -210,7 +212,7 @@ fn location(head: &Parts, is_secure: bool, path: &str) -> String {
 }
 
 /// The response that a form asks for after a successful upload.
-pub(super) struct Success {
+pub(super) struct FormSuccessAction {
     bucket: String,
     key: String,
     location: String,
@@ -218,9 +220,9 @@ pub(super) struct Success {
     status: StatusCode,
 }
 
-impl Success {
+impl FormSuccessAction {
     /// Ignores an invalid redirect or status, as Amazon does.
-    fn new(fields: &Fields, location: String) -> Self {
+    fn new(fields: &PostFormFields, location: String) -> Self {
         let text = |name: &str| fields.get(name).cloned().unwrap_or_default();
         let redirect = fields.get("success_action_redirect").or_else(|| fields.get("redirect"));
         let redirect = redirect.and_then(|url| Url::parse(url).ok());

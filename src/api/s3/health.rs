@@ -3,11 +3,11 @@
 use http::request::Parts;
 use http::{Method, StatusCode};
 
-use ringmaster_directory::node::App;
+use ringmaster_directory::node::SharedNode;
 
-/// The status for a health check, or `None` for any other request. `head` must be unsigned and in path style, so the keys
-/// of a bucket named `minio` stay reachable with a signature.
-pub(super) fn status(node: &App, head: &Parts) -> Option<StatusCode> {
+/// The status for a health check, or `None` for any other request. `head` must be unsigned and in path style, so the
+/// keys of a bucket named `minio` stay reachable with a signature.
+pub(super) fn status(node: &SharedNode, head: &Parts) -> Option<StatusCode> {
     if head.method != Method::GET && head.method != Method::HEAD {
         return None;
     }

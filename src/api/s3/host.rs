@@ -7,19 +7,19 @@ use percent_encoding::percent_decode_str;
 use s3s::S3Result;
 use s3s::host::{S3Host, VirtualHost};
 
-use ringmaster_directory::node::App;
-use ringmaster_listener::Origin;
+use ringmaster_directory::node::SharedNode;
+use ringmaster_listener::ClientOrigin;
 
 /// Finds the bucket in a subdomain of `domain`. Any other host is an alias of this server and uses path style, whereas
 /// s3s's own parsers would take a bucket name from it.
-pub(super) struct Hosts {
+pub(super) struct BucketHostParser {
     /// In lower case, without a port. Empty if virtual-hosted style is disabled.
     pub(super) domain: String,
 }
 
 /// The bucket that a URL names, and whether it has a key, for the steps that run before s3s parses it. Nothing is
 /// validated.
-pub(super) struct Target {
+pub(super) struct S3UrlTarget {
     pub(super) bucket: Option<String>,
     /// The bucket is in the host name, so the whole path is the key.
     pub(super) is_in_host: bool,
@@ -33,24 +33,28 @@ pub(super) fn of(head: &Parts) -> Option<&str> {
 }
 
 /// Whether the client used TLS, to a trusted proxy or else to this node.
-pub(super) fn is_secure(node: &App, extensions: &Extensions) -> bool {
-    let proxied = extensions.get::<Origin>().and_then(|origin| origin.https);
+pub(super) fn is_secure(node: &SharedNode, extensions: &Extensions) -> bool {
+    let proxied = extensions.get::<ClientOrigin>().and_then(|origin| origin.https);
     proxied.unwrap_or_else(|| node.s3_url.as_ref().is_some_and(|url| url.as_str().starts_with("https:")))
 }
 
-impl Hosts {
-    pub(super) fn target(&self, head: &Parts) -> Target {
+impl BucketHostParser {
+    pub(super) fn target(&self, head: &Parts) -> S3UrlTarget {
         let path = percent_decode_str(head.uri.path().strip_prefix('/').unwrap_or_default()).decode_utf8_lossy();
         let host = self.parse_host_header(of(head).unwrap_or_default());
         if let Some(bucket) = host.ok().and_then(|host| host.bucket().map(str::to_owned)) {
-            return Target { bucket: Some(bucket), is_in_host: true, has_key: !path.is_empty() };
+            return S3UrlTarget { bucket: Some(bucket), is_in_host: true, has_key: !path.is_empty() };
         }
         let (bucket, key) = path.split_once('/').unwrap_or((&path, ""));
-        Target { bucket: (!bucket.is_empty()).then(|| bucket.to_owned()), is_in_host: false, has_key: !key.is_empty() }
+        S3UrlTarget {
+            bucket: (!bucket.is_empty()).then(|| bucket.to_owned()),
+            is_in_host: false,
+            has_key: !key.is_empty(),
+        }
     }
 }
 
-impl S3Host for Hosts {
+impl S3Host for BucketHostParser {
     fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
         let name = host.rsplit_once(':').map_or(host, |(name, _)| name).to_ascii_lowercase();
         let bucket = Some(&self.domain).filter(|domain| !domain.is_empty());
@@ -67,9 +71,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_is_in_the_name_below_the_domain_alone() {
+    fn only_subdomains_name_a_bucket() {
         let bucket = |domain: &str, host: &str| {
-            let hosts = Hosts { domain: domain.to_owned() };
+            let hosts = BucketHostParser { domain: domain.to_owned() };
             hosts.parse_host_header(host).expect("any host is taken").bucket().map(str::to_owned)
         };
         let domain = "s3.example.org";

@@ -5,30 +5,30 @@ use s3s::{S3Result, s3_error};
 
 use super::session::S3Session;
 use super::settings;
-use super::time::stamp;
+use super::time::timestamp;
 use ringmaster_domain::attributes::NamedText;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{self, BucketChange, Lifecycle};
 use ringmaster_domain::{Schema, WallTime};
 
-pub(super) async fn get(door: &S3Session, bucket: String) -> S3Result<GetBucketLifecycleConfigurationOutput> {
+pub(super) async fn get(session: &S3Session, bucket: String) -> S3Result<GetBucketLifecycleConfigurationOutput> {
     let not_set = || s3_error!(NoSuchLifecycleConfiguration, "the bucket has no lifecycle configuration");
-    let lifecycle = settings::read(door, &bucket).await?.lifecycle.ok_or_else(not_set)?;
+    let lifecycle = settings::read(session, &bucket).await?.lifecycle.ok_or_else(not_set)?;
     let transition_default_minimum_object_size = Some(transition_minimum(lifecycle.transition_minimum_varies));
     let rules = Some(lifecycle.rules.into_iter().map(describe).collect());
     Ok(GetBucketLifecycleConfigurationOutput { rules, transition_default_minimum_object_size })
 }
 
 pub(super) async fn put(
-    door: &S3Session,
+    session: &S3Session,
     input: PutBucketLifecycleConfigurationInput,
 ) -> S3Result<PutBucketLifecycleConfigurationOutput> {
     let sent = input.lifecycle_configuration.ok_or_else(|| s3_error!(MalformedXML, "the request has no rules"))?;
     let rules = sent.rules.into_iter().map(parse).collect::<S3Result<_>>()?;
     let varies = input.transition_default_minimum_object_size == Some(transition_minimum(true))
-        && door.has_schema(Schema::THIRD);
+        && session.has_schema(Schema::THIRD);
     let lifecycle = Lifecycle { rules, transition_minimum_varies: varies }.with_ids();
-    settings::change(door, &input.bucket, BucketChange::Lifecycle { to: Some(lifecycle) }).await?;
+    settings::change(session, &input.bucket, BucketChange::Lifecycle { to: Some(lifecycle) }).await?;
     Ok(PutBucketLifecycleConfigurationOutput {
         transition_default_minimum_object_size: Some(transition_minimum(varies)),
     })
@@ -42,23 +42,23 @@ fn transition_minimum(varies: bool) -> TransitionDefaultMinimumObjectSize {
     })
 }
 
-pub(super) async fn delete(door: &S3Session, bucket: String) -> S3Result<DeleteBucketLifecycleOutput> {
-    settings::change(door, &bucket, BucketChange::Lifecycle { to: None }).await?;
+pub(super) async fn delete(session: &S3Session, bucket: String) -> S3Result<DeleteBucketLifecycleOutput> {
+    settings::change(session, &bucket, BucketChange::Lifecycle { to: None }).await?;
     Ok(DeleteBucketLifecycleOutput::default())
 }
 
-/// The value of `x-amz-expiration` for a current version. It is left out if the rules cannot be read, because the request
-/// itself has succeeded.
-pub(super) async fn expiration(door: &S3Session, key: &str, stat: &Stat) -> Option<String> {
-    let bucket = door.bucket().ok().filter(|bucket| bucket.settings.has_lifecycle)?.file_id;
-    let lifecycle = door.caller.lifecycle_here(bucket).await.ok()??;
+/// The value of `x-amz-expiration` for a current version. It is left out if the rules cannot be read, because the
+/// request itself has succeeded.
+pub(super) async fn expiration(session: &S3Session, key: &str, stat: &Stat) -> Option<String> {
+    let bucket = session.bucket().ok().filter(|bucket| bucket.settings.has_lifecycle)?.file_id;
+    let lifecycle = session.caller.local_lifecycle(bucket).await.ok()??;
     let content = stat.content.as_ref();
     let tags = content.and_then(|content| content.attributes.as_ref()).map_or(&[][..], |attributes| &attributes.tags);
-    let moved_at = door.caller.last_moved_here(stat.file_id).await.ok()?;
+    let moved_at = session.caller.local_last_moved(stat.file_id).await.ok()?;
     let since = moved_at.map_or(stat.modified_at, |moved_at| moved_at.max(stat.modified_at));
     let (date, rule) = lifecycle.expiry(key, content.map_or(0, |content| content.size), tags, since)?;
     let mut text = Vec::new();
-    stamp(date).format(TimestampFormat::HttpDate, &mut text).ok()?;
+    timestamp(date).format(TimestampFormat::HttpDate, &mut text).ok()?;
     let rule: String = url::form_urlencoded::byte_serialize(rule.as_bytes()).collect();
     Some(format!("expiry-date=\"{}\", rule-id=\"{}\"", String::from_utf8(text).ok()?, rule.replace('+', "%20")))
 }
@@ -130,7 +130,7 @@ fn unsigned<S, U: TryFrom<S>>(number: Option<S>) -> S3Result<Option<U>> {
 
 fn midnight(date: &Timestamp) -> S3Result<WallTime> {
     let ms = u64::try_from(super::time::seconds(date)).ok().map(|seconds| WallTime(seconds * 1000));
-    let exact = ms.filter(|at| at.0.is_multiple_of(rows::LifecycleDay::REAL.ms) && stamp(*at) == *date);
+    let exact = ms.filter(|at| at.0.is_multiple_of(rows::LifecycleDay::REAL.ms) && timestamp(*at) == *date);
     exact
         .ok_or_else(|| s3_error!(InvalidArgument, "a Date in a lifecycle rule must be a midnight in UTC, from 1970 on"))
 }
@@ -138,7 +138,7 @@ fn midnight(date: &Timestamp) -> S3Result<WallTime> {
 fn describe(rule: rows::LifecycleRule) -> LifecycleRule {
     let count = |number: Option<u32>| number.and_then(|number| i32::try_from(number).ok());
     let expiration = LifecycleExpiration {
-        date: rule.expire_date.map(stamp),
+        date: rule.expire_date.map(timestamp),
         days: count(rule.expire_days),
         expired_object_delete_marker: rule.expire_markers,
     };

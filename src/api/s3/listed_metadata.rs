@@ -16,7 +16,7 @@ use ringmaster_domain::rows::VersionId;
 const MAX_AUTHORISED: i32 = 50;
 
 /// An object of a page, with its key, and its version in a listing of versions.
-pub(super) type ListedObject<'a> = (&'a str, Option<VersionId>, &'a Stat);
+pub(super) type ListedObjectRef<'a> = (&'a str, Option<VersionId>, &'a Stat);
 
 /// The XML to add to each object of a page.
 #[derive(Clone)]
@@ -31,15 +31,19 @@ pub(super) fn is_requested(uri: &Uri) -> bool {
 }
 
 /// The number of entries to list for a request of `limit`.
-pub(super) fn page_size(door: &S3Session, limit: i32, with_metadata: bool) -> usize {
-    let limit = if with_metadata && !door.is_unrestricted() { limit.min(MAX_AUTHORISED) } else { limit };
+pub(super) fn page_size(session: &S3Session, limit: i32, with_metadata: bool) -> usize {
+    let limit = if with_metadata && !session.is_unrestricted() { limit.min(MAX_AUTHORISED) } else { limit };
     usize::try_from(limit).unwrap_or(0)
 }
 
 impl ListedMetadata {
     /// `end_tag` closes each of `objects` in the response.
-    pub(super) async fn of(door: &S3Session, end_tag: &'static str, objects: Vec<ListedObject<'_>>) -> S3Result<Self> {
-        let described: Vec<_> = objects.into_iter().map(|object| describe(door, object)).collect();
+    pub(super) async fn of(
+        session: &S3Session,
+        end_tag: &'static str,
+        objects: Vec<ListedObjectRef<'_>>,
+    ) -> S3Result<Self> {
+        let described: Vec<_> = objects.into_iter().map(|object| describe(session, object)).collect();
         Ok(Self { end_tag, elements: try_join_all(described).await? })
     }
 
@@ -57,18 +61,18 @@ impl ListedMetadata {
 }
 
 /// The permission to list an object does not include its metadata or its tags.
-async fn describe(door: &S3Session, (key, version, stat): ListedObject<'_>) -> S3Result<String> {
+async fn describe(session: &S3Session, (key, version, stat): ListedObjectRef<'_>) -> S3Result<String> {
     let mut output = String::new();
     let Some(content) = &stat.content else { return Ok(output) };
     let (read, read_tags) = match version {
         Some(_) => (Action::GetObjectVersion, Action::GetObjectVersionTagging),
         None => (Action::GetObject, Action::GetObjectTagging),
     };
-    if door.may_on_listed(key, version, read).await? {
+    if session.may_on_listed(key, version, read).await? {
         output = user_metadata(content);
     }
     let tags = content.attributes.as_ref().map_or(&[][..], |attributes| &attributes.tags);
-    if !tags.is_empty() && door.may_on_listed(key, version, read_tags).await? {
+    if !tags.is_empty() && session.may_on_listed(key, version, read_tags).await? {
         let pairs = tags.iter().map(|tag| (&tag.name, &tag.value));
         let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
         output.push_str(&element("UserTags", &query));

@@ -10,32 +10,32 @@ use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::buckets::check_exists;
-use super::error::{About, of};
+use super::error::{S3ResourceKind, to_s3};
 use super::listed_metadata::{self, ListedMetadata};
-use super::owners::Owners;
+use super::owners::ObjectOwners;
 use super::session::S3Session;
-use super::time::stamp;
+use super::time::timestamp;
 use super::{etag, folders, names, uploads, version_ids};
 use ringmaster_directory::error::ApiError;
-use ringmaster_domain::query::{ObjectPage, Wanted};
+use ringmaster_domain::query::{ObjectListQuery, ObjectPage};
 use ringmaster_domain::response::Stat;
 use ringmaster_protocol::problem::Code;
 
 /// The default and maximum number of objects and prefixes per page.
-const PAGE: i32 = 1000;
+const MAX_KEYS: i32 = 1000;
 /// The bytes of a key to percent-encode for `encoding-type=url`.
-const PLAIN: &AsciiSet =
+const KEY_ENCODE_SET: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*');
 
 /// Whether the keys in a listing are URL-encoded.
 #[derive(Clone, Copy)]
-struct Written {
+struct ListingKeyEncoding {
     encoded: bool,
 }
 
-impl Written {
-    fn new(asked: Option<&EncodingType>) -> S3Result<Self> {
-        match asked.map(EncodingType::as_str) {
+impl ListingKeyEncoding {
+    fn new(requested: Option<&EncodingType>) -> S3Result<Self> {
+        match requested.map(EncodingType::as_str) {
             None | Some("") => Ok(Self { encoded: false }),
             Some(EncodingType::URL) => Ok(Self { encoded: true }),
             Some(_) => Err(s3_error!(InvalidArgument, "the encoding type must be \"url\", or omitted")),
@@ -43,27 +43,27 @@ impl Written {
     }
 
     fn text(self, text: String) -> String {
-        if self.encoded { utf8_percent_encode(&text, PLAIN).to_string() } else { text }
+        if self.encoded { utf8_percent_encode(&text, KEY_ENCODE_SET).to_string() } else { text }
     }
 }
 
-fn most(asked: Option<i32>) -> S3Result<i32> {
-    match asked.unwrap_or(PAGE) {
-        0.. => Ok(asked.unwrap_or(PAGE).min(PAGE)),
-        _ => Err(s3_error!(InvalidArgument, "the page size must not be negative: a page has up to {PAGE} entries")),
+fn page_limit(requested: Option<i32>) -> S3Result<i32> {
+    match requested.unwrap_or(MAX_KEYS) {
+        0.. => Ok(requested.unwrap_or(MAX_KEYS).min(MAX_KEYS)),
+        _ => Err(s3_error!(InvalidArgument, "the page size must not be negative: a page has up to {MAX_KEYS} entries")),
     }
 }
 
-fn refusal(error: ApiError) -> S3Error {
+fn listing_error(error: ApiError) -> S3Error {
     match error.code {
         // A top-level file is not a bucket.
         Code::InvalidRequest => names::no_bucket(),
-        _ => of(error, About::Bucket),
+        _ => to_s3(error, S3ResourceKind::Bucket),
     }
 }
 
-async fn page(door: &S3Session, bucket: &str, wanted: Wanted) -> S3Result<ObjectPage> {
-    door.caller.objects(door.at(&names::bucket(bucket)?), wanted).await.map_err(refusal)
+async fn page(session: &S3Session, bucket: &str, query: ObjectListQuery) -> S3Result<ObjectPage> {
+    session.caller.objects(session.at(&names::bucket(bucket)?), query).await.map_err(listing_error)
 }
 
 fn tag_and_size(stat: &Stat) -> (Option<ETag>, Option<i64>) {
@@ -71,110 +71,113 @@ fn tag_and_size(stat: &Stat) -> (Option<ETag>, Option<i64>) {
     (Some(tag), i64::try_from(size).ok())
 }
 
-async fn told(
-    door: &S3Session,
+async fn page_entries(
+    session: &S3Session,
     page: &ObjectPage,
-    written: Written,
+    encoding: ListingKeyEncoding,
     with_owner: bool,
 ) -> S3Result<(Vec<Object>, Vec<CommonPrefix>)> {
     let owned = page.objects.iter().filter(|_| with_owner).map(|object| &object.stat).collect();
-    let owners = Owners::of_objects(door, owned).await?;
-    let object = |found: &ringmaster_domain::query::Object| {
+    let owners = ObjectOwners::of_objects(session, owned).await?;
+    let object = |found: &ringmaster_domain::query::ListedObject| {
         let (e_tag, size) = tag_and_size(&found.stat);
         Object {
             e_tag,
-            key: Some(written.text(found.key.clone())),
-            last_modified: Some(stamp(found.stat.modified_at)),
+            key: Some(encoding.text(found.key.clone())),
+            last_modified: Some(timestamp(found.stat.modified_at)),
             owner: with_owner.then(|| owners.object(&found.stat)),
             size,
             storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
             ..Object::default()
         }
     };
-    let groups = page.groups.iter().map(|group| CommonPrefix { prefix: Some(written.text(group.clone())) });
+    let groups = page.groups.iter().map(|group| CommonPrefix { prefix: Some(encoding.text(group.clone())) });
     Ok((page.objects.iter().map(object).collect(), groups.collect()))
 }
 
-pub(super) async fn list(door: &S3Session, mut input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
+pub(super) async fn list(session: &S3Session, mut input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
     input.delimiter = input.delimiter.filter(|text| !text.is_empty());
-    let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_keys)?);
-    let wanted = Wanted {
+    let (encoding, limit) = (ListingKeyEncoding::new(input.encoding_type.as_ref())?, page_limit(input.max_keys)?);
+    let query = ObjectListQuery {
         prefix: input.prefix.clone().unwrap_or_default(),
         delimiter: input.delimiter.clone(),
         after: input.marker.clone().unwrap_or_default(),
         limit: usize::try_from(limit).unwrap_or(0),
     };
-    let page = page(door, &input.bucket, wanted).await?;
-    let (objects, groups) = told(door, &page, written, true).await?;
+    let page = page(session, &input.bucket, query).await?;
+    let (objects, groups) = page_entries(session, &page, encoding, true).await?;
     Ok(ListObjectsOutput {
         common_prefixes: Some(groups),
         contents: Some(objects),
-        delimiter: input.delimiter.map(|text| written.text(text)),
+        delimiter: input.delimiter.map(|text| encoding.text(text)),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.next.is_some()),
-        marker: Some(written.text(input.marker.unwrap_or_default())),
+        marker: Some(encoding.text(input.marker.unwrap_or_default())),
         max_keys: Some(limit),
         name: Some(input.bucket),
-        next_marker: page.next.map(|next| written.text(next)),
-        prefix: Some(written.text(input.prefix.unwrap_or_default())),
+        next_marker: page.next.map(|next| encoding.text(next)),
+        prefix: Some(encoding.text(input.prefix.unwrap_or_default())),
         request_charged: None,
     })
 }
 
 pub(super) async fn list_v2(
-    door: &S3Session,
+    session: &S3Session,
     request: S3Request<ListObjectsV2Input>,
 ) -> S3Result<S3Response<ListObjectsV2Output>> {
-    Ok(door.soon(page_v2(door, request.input, listed_metadata::is_requested(&request.uri))).await?.output)
+    Ok(session
+        .with_deadline(page_v2(session, request.input, listed_metadata::is_requested(&request.uri)))
+        .await?
+        .output)
 }
 
 async fn page_v2(
-    door: &S3Session,
+    session: &S3Session,
     mut input: ListObjectsV2Input,
     with_metadata: bool,
 ) -> S3Result<S3Response<ListObjectsV2Output>> {
     input.delimiter = input.delimiter.filter(|text| !text.is_empty());
-    let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_keys)?);
+    let (encoding, limit) = (ListingKeyEncoding::new(input.encoding_type.as_ref())?, page_limit(input.max_keys)?);
     let after = match input.continuation_token.as_ref().filter(|token| !token.is_empty()) {
         Some(token) => {
             let text = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-            let wrong = || s3_error!(InvalidArgument, "the continuation token is not valid: restart the listing");
-            text.filter(|text| !text.is_empty()).ok_or_else(wrong)?
+            let invalid = || s3_error!(InvalidArgument, "the continuation token is not valid: restart the listing");
+            text.filter(|text| !text.is_empty()).ok_or_else(invalid)?
         }
         None => input.start_after.clone().unwrap_or_default(),
     };
-    let wanted = Wanted {
+    let query = ObjectListQuery {
         prefix: input.prefix.clone().unwrap_or_default(),
         delimiter: input.delimiter.clone(),
         after,
-        limit: listed_metadata::page_size(door, limit, with_metadata),
+        limit: listed_metadata::page_size(session, limit, with_metadata),
     };
-    let page = page(door, &input.bucket, wanted).await?;
-    let (objects, groups) = told(door, &page, written, input.fetch_owner == Some(true)).await?;
+    let page = page(session, &input.bucket, query).await?;
+    let (objects, groups) = page_entries(session, &page, encoding, input.fetch_owner == Some(true)).await?;
     let mut response = S3Response::new(ListObjectsV2Output {
         key_count: i32::try_from(objects.len() + groups.len()).ok(),
         common_prefixes: Some(groups),
         contents: Some(objects),
         continuation_token: input.continuation_token,
-        delimiter: input.delimiter.map(|text| written.text(text)),
+        delimiter: input.delimiter.map(|text| encoding.text(text)),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.next.is_some()),
         max_keys: Some(limit),
         name: Some(input.bucket),
         next_continuation_token: page.next.map(|next| URL_SAFE_NO_PAD.encode(next)),
-        prefix: Some(written.text(input.prefix.unwrap_or_default())),
+        prefix: Some(encoding.text(input.prefix.unwrap_or_default())),
         request_charged: None,
-        start_after: input.start_after.map(|text| written.text(text)),
+        start_after: input.start_after.map(|text| encoding.text(text)),
     });
     if with_metadata {
         let objects = page.objects.iter().map(|object| (object.key.as_str(), None, &object.stat)).collect();
-        response.extensions.insert(ListedMetadata::of(door, "</Contents>", objects).await?);
+        response.extensions.insert(ListedMetadata::of(session, "</Contents>", objects).await?);
     }
     Ok(response)
 }
 
-/// For each entry of a `ListObjectVersions` page, whether it is a delete marker. s3s writes markers and versions as two lists,
-/// but Amazon interleaves them, and minio-go relies on that order.
+/// For each entry of a `ListObjectVersions` page, whether it is a delete marker. s3s writes markers and versions as two
+/// lists, but Amazon interleaves them, and minio-go relies on that order.
 #[derive(Clone)]
 pub(super) struct VersionOrder(Vec<bool>);
 
@@ -200,44 +203,48 @@ impl VersionOrder {
 
 /// `ListObjectVersions`.
 pub(super) async fn versions(
-    door: &S3Session,
+    session: &S3Session,
     request: S3Request<ListObjectVersionsInput>,
 ) -> S3Result<S3Response<ListObjectVersionsOutput>> {
-    Ok(door.soon(version_page(door, request.input, listed_metadata::is_requested(&request.uri))).await?.output)
+    Ok(session
+        .with_deadline(version_page(session, request.input, listed_metadata::is_requested(&request.uri)))
+        .await?
+        .output)
 }
 
 async fn version_page(
-    door: &S3Session,
+    session: &S3Session,
     input: ListObjectVersionsInput,
     with_metadata: bool,
 ) -> S3Result<S3Response<ListObjectVersionsOutput>> {
-    let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_keys)?);
-    let wanted = Wanted {
+    let (encoding, limit) = (ListingKeyEncoding::new(input.encoding_type.as_ref())?, page_limit(input.max_keys)?);
+    let query = ObjectListQuery {
         prefix: input.prefix.unwrap_or_default(),
         delimiter: input.delimiter.filter(|text| !text.is_empty()),
         after: input.key_marker.unwrap_or_default(),
-        limit: listed_metadata::page_size(door, limit, with_metadata),
+        limit: listed_metadata::page_size(session, limit, with_metadata),
     };
     let after = version_ids::parse(input.version_id_marker.as_deref())?;
-    if after.is_some() && wanted.after.is_empty() {
+    if after.is_some() && query.after.is_empty() {
         return Err(s3_error!(InvalidArgument, "a version-id-marker needs a key-marker"));
     }
-    let bucket = door.at(&names::bucket(&input.bucket)?);
-    let page = door.caller.object_versions(bucket, wanted.clone(), after).await.map_err(refusal)?;
-    let owners = Owners::of_objects(door, page.versions.iter().map(|(_, found)| &found.stat).collect()).await?;
+    let bucket = session.at(&names::bucket(&input.bucket)?);
+    let page = session.caller.object_versions(bucket, query.clone(), after).await.map_err(listing_error)?;
+    let owners =
+        ObjectOwners::of_objects(session, page.versions.iter().map(|(_, found)| &found.stat).collect()).await?;
     let mut extensions = http::Extensions::new();
     extensions.insert(VersionOrder(page.versions.iter().map(|(_, found)| found.is_marker).collect()));
     if with_metadata {
         let objects = (page.versions.iter().filter(|(_, found)| !found.is_marker))
             .map(|(key, found)| (key.as_str(), Some(found.id), &found.stat))
             .collect();
-        extensions.insert(ListedMetadata::of(door, "</Version>", objects).await?);
+        extensions.insert(ListedMetadata::of(session, "</Version>", objects).await?);
     }
     let (mut listed, mut markers) = (Vec::new(), Vec::new());
     for (key, found) in page.versions {
-        let (key, version_id) = (Some(written.text(key)), Some(version_ids::text(found.id)));
+        let (key, version_id) = (Some(encoding.text(key)), Some(version_ids::text(found.id)));
         let (is_latest, owner) = (Some(found.is_latest), Some(owners.object(&found.stat)));
-        let last_modified = Some(stamp(found.stat.modified_at));
+        let last_modified = Some(timestamp(found.stat.modified_at));
         if found.is_marker {
             markers.push(DeleteMarkerEntry { is_latest, key, last_modified, owner, version_id });
             continue;
@@ -255,19 +262,19 @@ async fn version_page(
             ..ObjectVersion::default()
         });
     }
-    let groups = page.groups.into_iter().map(|group| CommonPrefix { prefix: Some(written.text(group)) });
+    let groups = page.groups.into_iter().map(|group| CommonPrefix { prefix: Some(encoding.text(group)) });
     let output = ListObjectVersionsOutput {
         common_prefixes: Some(groups.collect()),
         delete_markers: Some(markers),
-        delimiter: wanted.delimiter.map(|text| written.text(text)),
+        delimiter: query.delimiter.map(|text| encoding.text(text)),
         encoding_type: input.encoding_type,
         is_truncated: Some(page.next.is_some()),
-        key_marker: Some(written.text(wanted.after)),
+        key_marker: Some(encoding.text(query.after)),
         max_keys: Some(limit),
         name: Some(input.bucket),
         next_version_id_marker: page.next.as_ref().map(|(_, id)| version_ids::text(*id)),
-        next_key_marker: page.next.map(|(key, _)| written.text(key)),
-        prefix: Some(written.text(wanted.prefix)),
+        next_key_marker: page.next.map(|(key, _)| encoding.text(key)),
+        prefix: Some(encoding.text(query.prefix)),
         request_charged: None,
         version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
         versions: Some(listed),
@@ -279,13 +286,13 @@ async fn version_page(
 
 /// `ListMultipartUploads`, ordered by key and then by upload id.
 pub(super) async fn multipart_uploads(
-    door: &S3Session,
+    session: &S3Session,
     input: ListMultipartUploadsInput,
 ) -> S3Result<ListMultipartUploadsOutput> {
-    let (written, limit) = (Written::new(input.encoding_type.as_ref())?, most(input.max_uploads)?);
-    check_exists(door, &input.bucket).await?;
-    let found = uploads::in_bucket(door, &names::bucket(&input.bucket)?).await?;
-    let owners = Owners::of_uploads(door, found.iter().map(|(_, it)| &it.upload).collect()).await?;
+    let (encoding, limit) = (ListingKeyEncoding::new(input.encoding_type.as_ref())?, page_limit(input.max_uploads)?);
+    check_exists(session, &input.bucket).await?;
+    let found = uploads::in_bucket(session, &names::bucket(&input.bucket)?).await?;
+    let owners = ObjectOwners::of_uploads(session, found.iter().map(|(_, it)| &it.upload).collect()).await?;
     let (prefix, delimiter) = (input.prefix.as_deref().unwrap_or_default(), input.delimiter.as_deref());
     let key_marker = input.key_marker.as_deref().unwrap_or_default();
     let id_marker = input.upload_id_marker.as_deref().filter(|marker| !marker.is_empty());
@@ -306,14 +313,14 @@ pub(super) async fn multipart_uploads(
     let next = rows.keys().take(length).next_back().filter(|_| rows.len() > length).cloned();
     let (mut listed, mut groups) = (Vec::new(), Vec::new());
     for ((key, upload_id), upload) in rows.into_iter().take(length) {
-        let key = Some(written.text(key.to_owned()));
+        let key = Some(encoding.text(key.to_owned()));
         if upload_id.is_none() {
             groups.push(CommonPrefix { prefix: key });
             continue;
         }
         let (owner, initiator) = owners.upload(upload);
         listed.push(MultipartUpload {
-            initiated: Some(stamp(uploads::initiated(upload))),
+            initiated: Some(timestamp(uploads::initiated(upload))),
             initiator: Some(initiator),
             key,
             owner: Some(owner),
@@ -325,14 +332,14 @@ pub(super) async fn multipart_uploads(
     Ok(ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         common_prefixes: Some(groups),
-        delimiter: input.delimiter.map(|text| written.text(text)),
+        delimiter: input.delimiter.map(|text| encoding.text(text)),
         encoding_type: input.encoding_type,
         is_truncated: Some(next.is_some()),
-        key_marker: input.key_marker.map(|text| written.text(text)),
+        key_marker: input.key_marker.map(|text| encoding.text(text)),
         max_uploads: Some(limit),
-        next_key_marker: next.as_ref().map(|(key, _)| written.text((*key).to_owned())),
+        next_key_marker: next.as_ref().map(|(key, _)| encoding.text((*key).to_owned())),
         next_upload_id_marker: next.and_then(|(_, id)| id),
-        prefix: input.prefix.map(|text| written.text(text)),
+        prefix: input.prefix.map(|text| encoding.text(text)),
         request_charged: None,
         upload_id_marker: input.upload_id_marker,
         uploads: Some(listed),

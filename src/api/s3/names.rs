@@ -1,7 +1,7 @@
 //! Maps buckets and keys to paths, and back. No two keys share a path.
 //!
-//! A bucket is a directory at the root of its owner's tree, and a key is the path below it. A key that ends in a slash names
-//! a directory. A key that no path can represent is refused on writes and does not exist for reads.
+//! A bucket is a directory at the root of its owner's tree, and a key is the path below it. A key that ends in a slash
+//! names a directory. A key that no path can represent is refused on writes and does not exist for reads.
 
 use s3s::path::check_bucket_name;
 use s3s::validation::NameValidation;
@@ -24,9 +24,9 @@ pub(super) fn check_new(name: &str) -> S3Result<()> {
 }
 
 /// Tells s3s which bucket names are valid.
-pub(super) struct Buckets;
+pub(super) struct BucketNameValidator;
 
-impl NameValidation for Buckets {
+impl NameValidation for BucketNameValidator {
     fn validate_bucket_name(&self, name: &str) -> bool {
         is_bucket_name(name)
     }
@@ -34,7 +34,7 @@ impl NameValidation for Buckets {
 
 /// The path of the file or directory that a key names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Object {
+pub(super) struct ObjectPath {
     pub(super) path: FilePath,
     /// The key ends in a slash.
     pub(super) is_directory: bool,
@@ -53,15 +53,15 @@ pub(super) fn no_bucket() -> S3Error {
 ///
 /// # Errors
 /// When no path can represent the key. The message says why.
-pub(super) fn object(bucket: &str, key: &str) -> S3Result<Object> {
+pub(super) fn object(bucket: &str, key: &str) -> S3Result<ObjectPath> {
     if !is_bucket_name(bucket) {
         return Err(no_bucket());
     }
-    check_segments(key).map_err(|reason| unfit(key, &reason))?;
+    check_segments(key).map_err(|reason| invalid_key(key, &reason))?;
     let stored = stored_key(key);
     let (rest, is_directory) = stored.strip_suffix('/').map_or((&*stored, false), |rest| (rest, true));
-    let path = FilePath::parse(&format!("{bucket}/{rest}")).map_err(|error| unfit(key, error.0))?;
-    Ok(Object { path, is_directory })
+    let path = FilePath::parse(&format!("{bucket}/{rest}")).map_err(|error| invalid_key(key, error.0))?;
+    Ok(ObjectPath { path, is_directory })
 }
 
 /// Explains the limits of paths in terms of keys.
@@ -84,7 +84,7 @@ fn check_segments(key: &str) -> Result<(), String> {
 }
 
 /// Returns the path for reading an object. A key that no path can represent is `NoSuchKey`.
-pub(super) fn existing(bucket: &str, key: &str) -> S3Result<Object> {
+pub(super) fn existing(bucket: &str, key: &str) -> S3Result<ObjectPath> {
     object(bucket, key).map_err(|error| match error.code() {
         s3s::S3ErrorCode::InvalidArgument => no_key(),
         _ => error,
@@ -95,7 +95,7 @@ pub(super) fn no_key() -> S3Error {
     s3_error!(NoSuchKey, "there is no object with that key")
 }
 
-fn unfit(key: &str, reason: &str) -> S3Error {
+fn invalid_key(key: &str, reason: &str) -> S3Error {
     s3_error!(InvalidArgument, "the key \"{}\" cannot be stored: {reason}", key.escape_debug())
 }
 
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn any_directory_with_a_plain_name_is_a_bucket_but_new_ones_keep_the_rules() {
+    fn only_new_buckets_need_strict_names() {
         for name in ["photos", "Photos_2026", "a", ".hidden", &"x".repeat(255)] {
             assert!(is_bucket_name(name), "{name}");
         }
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn every_accepted_key_is_recovered_from_its_path() {
+    fn fuzz_every_accepted_key_is_recovered_from_its_path() {
         ringmaster_testkit::fuzz::try_text(&["2026/june.jpg", "2026/", "/2026//june.jpg"], |text| {
             // The key of a folder is checked through a file in it.
             let file = if text.ends_with('/') { format!("{text}x") } else { text.to_owned() };

@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use s3s::dto::*;
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
-use super::error::{About, of};
+use super::error::{S3ResourceKind, to_s3};
 use super::session::S3Session;
 use super::{names, settings};
 use ringmaster_domain::rows::NotificationRule;
 
-pub(super) async fn get(door: &S3Session, bucket: String) -> S3Result<GetBucketNotificationConfigurationOutput> {
-    let rules = door.caller.notification_rules(door.file_at(&names::bucket(&bucket)?)).await;
+pub(super) async fn get(session: &S3Session, bucket: String) -> S3Result<GetBucketNotificationConfigurationOutput> {
+    let rules = session.caller.notification_rules(session.file_at(&names::bucket(&bucket)?)).await;
     let mut output = GetBucketNotificationConfigurationOutput::default();
-    for rule in rules.map_err(|error| of(error, About::Bucket))? {
+    for rule in rules.map_err(|error| to_s3(error, S3ResourceKind::Bucket))? {
         let (filter, id, arn) = (describe_filter(&rule), Some(rule.id), rule.arn);
         let events = rule.events.into_iter().map(Event::from).collect();
         match arn.split(':').nth(2) {
@@ -35,7 +35,7 @@ pub(super) async fn get(door: &S3Session, bucket: String) -> S3Result<GetBucketN
 }
 
 pub(super) async fn put(
-    door: &S3Session,
+    session: &S3Session,
     input: PutBucketNotificationConfigurationInput,
 ) -> S3Result<PutBucketNotificationConfigurationOutput> {
     let sent = input.notification_configuration;
@@ -43,7 +43,7 @@ pub(super) async fn put(
         return Err(s3_error!(NotImplemented, "EventBridge is not implemented: name a webhook as a queue"));
     }
     let id = |sent: Option<String>| {
-        sent.filter(|id| !id.is_empty()).unwrap_or_else(|| hex::encode(door.caller.node().clock.random::<8>()))
+        sent.filter(|id| !id.is_empty()).unwrap_or_else(|| hex::encode(session.caller.node().clock.random::<8>()))
     };
     let mut rules = Vec::new();
     for queue in sent.queue_configurations.unwrap_or_default() {
@@ -58,12 +58,13 @@ pub(super) async fn put(
     if rules.iter().map(|rule| &rule.id).collect::<BTreeSet<_>>().len() < rules.len() {
         return Err(s3_error!(InvalidArgument, "two notification rules have the same Id"));
     }
-    let set = door.caller.set_notification_rules(door.file_at(&names::bucket(&input.bucket)?), rules).await;
-    set.map_err(|error| settings::refusal(error, S3ErrorCode::InvalidArgument))?;
+    let set = session.caller.set_notification_rules(session.file_at(&names::bucket(&input.bucket)?), rules).await;
+    set.map_err(|error| settings::setting_error(error, S3ErrorCode::InvalidArgument))?;
     Ok(PutBucketNotificationConfigurationOutput::default())
 }
 
-/// The webhook that an ARN of `service` names, in MinIO's form or in Amazon's. The region and the account are arbitrary.
+/// The webhook that an ARN of `service` names, in MinIO's form or in Amazon's. The region and the account are
+/// arbitrary.
 fn target<'a>(service: &str, arn: &'a str) -> Option<&'a str> {
     let parts: Vec<&str> = arn.splitn(8, ':').collect();
     let name = match parts[..] {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use s3s::S3Result;
 use s3s::dto::{Initiator, Owner};
 
-use super::error::{About, of};
+use super::error::{S3ResourceKind, to_s3};
 use super::session::S3Session;
 use ringmaster_domain::UserId;
 use ringmaster_domain::query::ResolvedBucket;
@@ -14,7 +14,7 @@ use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{Ownership, Upload};
 
 /// The names of the owners on one page.
-pub(super) struct Owners<'a> {
+pub(super) struct ObjectOwners<'a> {
     bucket: &'a ResolvedBucket,
     /// The names of owners other than the bucket's owner. A removed account has no name.
     guests: BTreeMap<UserId, Option<String>>,
@@ -28,24 +28,24 @@ fn of_upload(upload: &Upload) -> Option<UserId> {
     Some(upload.attributes.as_ref()?.acl.as_ref()?.owner)
 }
 
-impl<'a> Owners<'a> {
-    pub(super) async fn of_objects(door: &'a S3Session, stats: Vec<&Stat>) -> S3Result<Self> {
-        let bucket = door.bucket()?;
-        Self::find(door, stats.into_iter().filter_map(|stat| of_object(bucket, stat)).collect()).await
+impl<'a> ObjectOwners<'a> {
+    pub(super) async fn of_objects(session: &'a S3Session, stats: Vec<&Stat>) -> S3Result<Self> {
+        let bucket = session.bucket()?;
+        Self::find(session, stats.into_iter().filter_map(|stat| of_object(bucket, stat)).collect()).await
     }
 
-    pub(super) async fn of_uploads(door: &'a S3Session, uploads: Vec<&Upload>) -> S3Result<Self> {
-        Self::find(door, uploads.into_iter().filter_map(of_upload).collect()).await
+    pub(super) async fn of_uploads(session: &'a S3Session, uploads: Vec<&Upload>) -> S3Result<Self> {
+        Self::find(session, uploads.into_iter().filter_map(of_upload).collect()).await
     }
 
-    async fn find(door: &'a S3Session, mut ids: BTreeSet<UserId>) -> S3Result<Self> {
-        let bucket = door.bucket()?;
+    async fn find(session: &'a S3Session, mut ids: BTreeSet<UserId>) -> S3Result<Self> {
+        let bucket = session.bucket()?;
         ids.remove(&bucket.owner_id);
         if ids.is_empty() || bucket.settings.ownership == Some(Ownership::BucketOwnerEnforced) {
             return Ok(Self { bucket, guests: BTreeMap::new() });
         }
-        let names = door.caller.account_names(ids.iter().copied().collect()).await;
-        let names = names.map_err(|error| of(error, About::Bucket))?;
+        let names = session.caller.account_names(ids.iter().copied().collect()).await;
+        let names = names.map_err(|error| to_s3(error, S3ResourceKind::Bucket))?;
         Ok(Self { bucket, guests: ids.into_iter().zip(names).collect() })
     }
 

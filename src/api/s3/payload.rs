@@ -1,7 +1,8 @@
 //! Avoids computing the SHA-256 of a signed upload twice.
 //!
-//! s3s verifies `x-amz-content-sha256` by hashing the body as it is read, and the directory computes the same digest anyway. So
-//! the handlers of uploads take the body from here, together with the digest to compare. Every other handler reads it through s3s.
+//! s3s verifies `x-amz-content-sha256` by hashing the body as it is read, and the directory computes the same digest
+//! anyway. So the handlers of uploads take the body from here, together with the digest to compare. Every other handler
+//! reads it through s3s.
 
 use std::sync::Arc;
 
@@ -43,7 +44,8 @@ pub(super) fn offer(head: &mut Parts, body: Body) -> Body {
     Body::from_stream(stream::once(opened).try_flatten())
 }
 
-/// The body of an upload, and the SHA-256 that the caller must verify because s3s does not. `parsed` is the body from s3s.
+/// The body of an upload, and the SHA-256 that the caller must verify because s3s does not. `parsed` is the body from
+/// s3s.
 pub(super) fn take(extensions: &Extensions, parsed: Option<StreamingBlob>) -> (StreamingBlob, Option<Sha256>) {
     match extensions.get::<SignedPayload>().and_then(|payload| Some((payload.take()?, payload.sha256))) {
         Some((body, sha256)) => (s3s::Body::http_body_unsync(body).into(), Some(sha256)),

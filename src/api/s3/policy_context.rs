@@ -8,15 +8,15 @@ use s3s::dto::{Timestamp, TimestampFormat};
 
 use super::{metadata, time};
 use ringmaster_domain::WallTime;
-use ringmaster_domain::iam::{Action, Context};
+use ringmaster_domain::iam::{Action, ConditionContext};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// The keys of the connection, the headers and the query. The caller adds the version id, and the keys that come from the
-/// signature or the body.
+/// The keys of the connection, the headers and the query. The caller adds the version id, and the keys that come from
+/// the signature or the body.
 ///
-/// A header or parameter that has no effect on `action` is left out, because a client could add it just to meet a condition.
-/// `allowed` has already removed such headers from a write.
+/// A header or parameter that has no effect on `action` is left out, because a client could add it just to meet a
+/// condition. `allowed` has already removed such headers from a write.
 pub(super) fn context(
     action: Action,
     headers: &HeaderMap,
@@ -24,8 +24,8 @@ pub(super) fn context(
     source: Option<IpAddr>,
     secure: bool,
     now: WallTime,
-) -> Context {
-    let mut context = Context::default();
+) -> ConditionContext {
+    let mut context = ConditionContext::default();
     // An empty value is not a valid address, so a condition on an unknown source counts against the request.
     context.add("aws:SourceIp", &source.map(|address| address.to_canonical().to_string()).unwrap_or_default());
     context.add("aws:SecureTransport", if secure { "true" } else { "false" });
@@ -56,7 +56,7 @@ pub(super) fn sent_tags(headers: &HeaderMap) -> String {
     metadata::text(headers, "x-amz-tagging").unwrap_or_default()
 }
 
-fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {
+fn add_header(context: &mut ConditionContext, name: &str, value: &str, now: WallTime) {
     match name {
         "referer" => context.add("aws:Referer", value),
         "user-agent" => context.add("aws:UserAgent", value),
@@ -82,7 +82,7 @@ fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {
 }
 
 /// Adds the keys of a retain-until date that the request sets.
-pub(super) fn add_retain_until(context: &mut Context, until: &Timestamp, now: WallTime) {
+pub(super) fn add_retain_until(context: &mut ConditionContext, until: &Timestamp, now: WallTime) {
     let until = WallTime(u64::try_from(time::seconds(until)).unwrap_or_default().saturating_mul(1000));
     let days = until.0.saturating_sub(now.0).div_ceil(DAY_MS);
     context.add("s3:object-lock-retain-until-date", &(until.0 / 1000).to_string());

@@ -1,7 +1,8 @@
 //! Prepares a verified or anonymous request for the parser of s3s.
 //!
 //! s3s refuses header values that S3 treats as opaque text, such as `Expires: 0` or a UTF-8 `Content-Disposition`. The
-//! signature covers them, so they can only be taken out after it is verified. [`restore`] gives them back to the handlers.
+//! signature covers them, so they can only be taken out after it is verified. [`restore`] gives them back to the
+//! handlers.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use s3s::dto::CopySource;
 use s3s::{Body, S3Request, S3Result, TrailingHeaders, s3_error};
 
 use super::metadata::{is_descriptive, is_metadata};
-use super::signed::Signing;
+use super::signed::SignatureKind;
 use super::{conditions, signed};
 use ringmaster_domain::is_bucket_name;
 
@@ -24,16 +25,16 @@ const OVERRIDABLE: [&str; 6] =
     ["cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"];
 
 /// A request whose signature, if it has one, is correct.
-pub(super) struct Verified {
+pub(super) struct VerifiedS3Request {
     pub(super) head: Parts,
     /// The body, without the framing of `aws-chunked`.
     pub(super) body: Body,
     pub(super) trailers: Option<TrailingHeaders>,
-    pub(super) signing: Signing,
+    pub(super) signing: SignatureKind,
 }
 
 /// A request that s3s can parse.
-pub(super) struct Prepared {
+pub(super) struct PreparedS3Request {
     /// The request without its signature, and with [`WithheldRequestParts`] in its extensions.
     pub(super) request: http::Request<Body>,
     /// The response headers that the `response-*` parameters ask for.
@@ -42,10 +43,10 @@ pub(super) struct Prepared {
 
 /// The parts of a request that bypass s3s.
 #[derive(Clone)]
-pub(super) struct Withheld {
+pub(super) struct WithheldRequestParts {
     /// All headers, including those that s3s sees. The gate removes those that a write ignores.
     pub(super) headers: Arc<HeaderMap>,
-    pub(super) signing: Signing,
+    pub(super) signing: SignatureKind,
     trailers: Option<TrailingHeaders>,
     source_bucket: Option<SourceBucket>,
 }
@@ -56,15 +57,15 @@ struct SourceBucket(String);
 
 /// # Errors
 /// When a header or a `response-*` parameter cannot be stored or sent, or the body's framing is unclear.
-pub(super) fn prepare(verified: Verified) -> S3Result<Prepared> {
-    let Verified { head, body, trailers: trailing_headers, signing } = verified;
+pub(super) fn prepare(verified: VerifiedS3Request) -> S3Result<PreparedS3Request> {
+    let VerifiedS3Request { head, body, trailers: trailing_headers, signing } = verified;
     let Parts { method, uri, version, mut headers, mut extensions, .. } = head;
     conditions::normalize(&method, &mut headers);
     remove_unset(&mut headers);
     set_length(&mut headers)?;
     let (uri, overrides) = split_query(&uri)?;
     // Anybody could otherwise have a public image served as a web page.
-    if signing == Signing::Anonymous && !overrides.is_empty() {
+    if signing == SignatureKind::Anonymous && !overrides.is_empty() {
         return Err(s3_error!(InvalidRequest, "response-* parameters need a signed request"));
     }
     let mut parsed = HeaderMap::with_capacity(headers.len());
@@ -78,19 +79,26 @@ pub(super) fn prepare(verified: Verified) -> S3Result<Prepared> {
         }
     }
     let source_bucket = relax_copy_source(&mut parsed);
-    extensions.insert(Withheld { headers: Arc::new(headers), signing, trailers: trailing_headers, source_bucket });
+    extensions.insert(WithheldRequestParts {
+        headers: Arc::new(headers),
+        signing,
+        trailers: trailing_headers,
+        source_bucket,
+    });
     let mut request = http::Request::new(body);
     *request.method_mut() = method;
     *request.uri_mut() = uri;
     *request.version_mut() = version;
     *request.headers_mut() = parsed;
     *request.extensions_mut() = extensions;
-    Ok(Prepared { request, overrides })
+    Ok(PreparedS3Request { request, overrides })
 }
 
 /// Gives a parsed request all its headers and its trailers back.
 pub(super) fn restore<T>(mut request: S3Request<T>) -> S3Request<T> {
-    if let Some(Withheld { headers, trailers, source_bucket, .. }) = request.extensions.remove::<Withheld>() {
+    if let Some(WithheldRequestParts { headers, trailers, source_bucket, .. }) =
+        request.extensions.remove::<WithheldRequestParts>()
+    {
         request.headers = Arc::unwrap_or_clone(headers);
         request.trailing_headers = trailers;
         if let Some(bucket) = source_bucket {
@@ -107,7 +115,8 @@ pub(super) fn restore_source(extensions: &http::Extensions, source: &mut CopySou
     }
 }
 
-/// SDKs send an empty header for an option that is not set. Without its source, though, a copy would be an empty upload.
+/// SDKs send an empty header for an option that is not set. Without its source, though, a copy would be an empty
+/// upload.
 fn remove_unset(headers: &mut HeaderMap) {
     let is_option = |name: &str| {
         name == RANGE.as_str() || (name.starts_with("x-amz-") && name != COPY_SOURCE && !is_metadata(name))

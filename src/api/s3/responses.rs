@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 
 use super::attributes;
 use super::buckets::REGION;
-use super::context::{RequestContext, Subject};
+use super::context::{S3RequestContext, S3RequestSubject};
 use super::listed_metadata::ListedMetadata;
 use super::listing::VersionOrder;
 use crate::markup::{escaped, is_allowed};
@@ -26,17 +26,17 @@ pub(super) fn finish_read(response: &mut s3s::HttpResponse, overrides: &HeaderMa
 }
 
 /// Completes the XML document of a response.
-pub(super) fn finish(mut response: s3s::HttpResponse, context: &RequestContext) -> Response {
+pub(super) fn finish(mut response: s3s::HttpResponse, context: &S3RequestContext) -> Response {
     let is_error = response.status().as_u16() >= 400;
     let rewritten = response.body().bytes().and_then(|document| {
         if is_error {
             context.read_code(&document);
             // The missing bucket or key of a copy may be its source's.
-            let is_copy = matches!(context.call(), "CopyObject" | "UploadPartCopy");
-            let subject = if is_copy { Subject::default() } else { context.subject() };
+            let is_copy = matches!(context.operation(), "CopyObject" | "UploadPartCopy");
+            let subject = if is_copy { S3RequestSubject::default() } else { context.subject() };
             complete_error(std::str::from_utf8(&document).ok()?, &subject, context.id()).map(bytes::Bytes::from)
-        } else if context.call() == "GetObjectAttributes" {
-            attributes::unquoted(&document)
+        } else if context.operation() == "GetObjectAttributes" {
+            attributes::unquote_etag(&document)
         } else {
             let ordered = response.extensions().get::<VersionOrder>().and_then(|order| order.apply(&document));
             match response.extensions().get::<ListedMetadata>() {
@@ -52,7 +52,7 @@ pub(super) fn finish(mut response: s3s::HttpResponse, context: &RequestContext) 
 }
 
 /// Adds the elements that Amazon's errors have, and a message where s3s gives none.
-fn complete_error(document: &str, subject: &Subject, request_id: &str) -> Option<String> {
+fn complete_error(document: &str, subject: &S3RequestSubject, request_id: &str) -> Option<String> {
     let (start, _) = document.rsplit_once("</Error>")?;
     let code = start.split_once("<Code>")?.1.split_once("</Code>")?.0;
     let elements = [

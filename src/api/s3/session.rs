@@ -5,15 +5,15 @@ use std::sync::{Arc, OnceLock};
 use http::{HeaderMap, Uri};
 use s3s::{S3Error, S3ErrorCode, S3Response, S3Result, s3_error};
 
-use super::context::RequestContext;
-use super::error::{About, of};
-use super::signed::Signing;
+use super::context::S3RequestContext;
+use super::error::{S3ResourceKind, to_s3};
+use super::signed::SignatureKind;
 use super::{policy_context, version_ids};
 use ringmaster_directory::error::ApiError;
-use ringmaster_directory::metrics::requests::ANSWERED_WITHIN;
+use ringmaster_directory::metrics::requests::REQUEST_DEADLINE;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::attributes::NamedText;
-use ringmaster_domain::iam::{Action, Context};
+use ringmaster_domain::iam::{Action, ConditionContext};
 use ringmaster_domain::query::ResolvedBucket;
 use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{FileRef, PathRef};
@@ -23,29 +23,29 @@ use ringmaster_domain::{FilePath, Permit, Schema, UserId, WallTime};
 #[derive(Clone)]
 pub(super) struct S3Session {
     pub(super) caller: Caller,
-    pub(super) settings: Arc<ringmaster_config::S3>,
-    pub(super) course: RequestContext,
+    pub(super) settings: Arc<ringmaster_config::S3Section>,
+    pub(super) context: S3RequestContext,
     /// Unset for `ListBuckets` and `CreateBucket`.
-    entered: Arc<OnceLock<Entered>>,
+    resolved: Arc<OnceLock<ResolvedBucketRequest>>,
     permit: Arc<OnceLock<Arc<Permit>>>,
 }
 
 /// The bucket that a request addresses, and the requester.
-struct Entered {
+struct ResolvedBucketRequest {
     bucket: ResolvedBucket,
     requester: Option<UserId>,
-    facts: Arc<Facts>,
+    attributes: Arc<S3RequestAttributes>,
 }
 
 /// The parts of a request on which its authorisation depends.
-pub(super) struct Facts {
+pub(super) struct S3RequestAttributes {
     pub(super) headers: Arc<HeaderMap>,
     pub(super) uri: Uri,
-    pub(super) signing: Signing,
+    pub(super) signing: SignatureKind,
     pub(super) is_secure: bool,
 }
 
-impl Facts {
+impl S3RequestAttributes {
     pub(super) fn bypasses_governance(&self) -> bool {
         let mut values = self.headers.get_all("x-amz-bypass-governance-retention").iter();
         values.any(|value| !value.as_bytes().eq_ignore_ascii_case(b"false"))
@@ -61,40 +61,51 @@ impl Facts {
 }
 
 impl S3Session {
-    pub(super) fn new(caller: Caller, settings: Arc<ringmaster_config::S3>, course: RequestContext) -> Self {
-        Self { caller, settings, course, entered: Arc::default(), permit: Arc::default() }
+    pub(super) fn new(caller: Caller, settings: Arc<ringmaster_config::S3Section>, context: S3RequestContext) -> Self {
+        Self { caller, settings, context, resolved: Arc::default(), permit: Arc::default() }
     }
 
     /// Resolves the bucket of the request. This authorises nothing.
-    pub(super) async fn enter(&self, name: &str, facts: Arc<Facts>, is_current: bool) -> S3Result<&ResolvedBucket> {
+    pub(super) async fn resolve_bucket(
+        &self,
+        name: &str,
+        attributes: Arc<S3RequestAttributes>,
+        is_current: bool,
+    ) -> S3Result<&ResolvedBucket> {
         let found = self.caller.find_bucket(name, is_current).await;
-        let (bucket, requester) = found.map_err(|error| of(error, About::Bucket))?;
-        Ok(&self.entered.get_or_init(|| Entered { bucket, requester, facts }).bucket)
+        let (bucket, requester) = found.map_err(|error| to_s3(error, S3ResourceKind::Bucket))?;
+        Ok(&self.resolved.get_or_init(|| ResolvedBucketRequest { bucket, requester, attributes }).bucket)
     }
 
-    fn entered(&self) -> S3Result<&Entered> {
-        self.entered.get().ok_or_else(|| s3_error!(AccessDenied, "the request addresses no bucket"))
+    fn resolved(&self) -> S3Result<&ResolvedBucketRequest> {
+        self.resolved.get().ok_or_else(|| s3_error!(AccessDenied, "the request addresses no bucket"))
     }
 
-    /// Authorises the actions, after which the caller acts under their permit. `complete` adds the condition keys that are not
-    /// in the request's head.
+    /// Authorises the actions, after which the caller acts under their permit. `complete` adds the condition keys that
+    /// are not in the request's head.
     pub(super) async fn authorize(
         &self,
         key: Option<&str>,
         version: Option<VersionId>,
         actions: Vec<Action>,
-        complete: impl FnOnce(&mut Context, WallTime) + Send,
+        complete: impl FnOnce(&mut ConditionContext, WallTime) + Send,
     ) -> S3Result<()> {
-        let Entered { bucket, requester, facts } = self.entered()?;
+        let ResolvedBucketRequest { bucket, requester, attributes } = self.resolved()?;
         let is_owner = *requester == Some(bucket.owner_id);
         let &action = actions.first().ok_or_else(|| s3_error!(AccessDenied, "the request has no action"))?;
         let context = (!is_owner || bucket.settings.has_policy).then(|| {
             let now = WallTime(self.caller.node().clock.agreed_ms());
             let address = self.caller.address();
-            let mut context =
-                policy_context::context(action, &facts.headers, &facts.uri, address, facts.is_secure, now);
-            facts.signing.version().into_iter().for_each(|version| context.add("s3:signatureversion", version));
-            facts.signing.auth_type().into_iter().for_each(|place| context.add("s3:authType", place));
+            let mut context = policy_context::context(
+                action,
+                &attributes.headers,
+                &attributes.uri,
+                address,
+                attributes.is_secure,
+                now,
+            );
+            attributes.signing.version().into_iter().for_each(|version| context.add("s3:signatureversion", version));
+            attributes.signing.auth_type().into_iter().for_each(|auth_type| context.add("s3:authType", auth_type));
             if let Some(version) = version {
                 context.add("s3:VersionId", &version_ids::text(version));
             }
@@ -104,42 +115,43 @@ impl S3Session {
         let (key, owner) = (key.map(str::to_owned), bucket.owner_id);
         let mut permit = Permit { bucket: bucket.file_id, owner, key, version, actions, context, is_delegated: false };
         if !is_owner || bucket.settings.has_policy {
-            let about = if permit.key.is_some() { About::Object } else { About::Bucket };
-            permit = self.caller.authorize(permit).await.map_err(|error| of(error, about))?;
+            let resource = if permit.key.is_some() { S3ResourceKind::Object } else { S3ResourceKind::Bucket };
+            permit = self.caller.authorize(permit).await.map_err(|error| to_s3(error, resource))?;
         }
         let permit = self.permit.get_or_init(|| Arc::new(permit));
-        self.caller.adopt(permit.clone()).map_err(|error| of(error, About::Object))
+        self.caller.adopt(permit.clone()).map_err(|error| to_s3(error, S3ResourceKind::Object))
     }
 
     /// The session in which a copy reads its source.
     pub(super) async fn source(&self, bucket: &str, key: &str, version: Option<VersionId>) -> S3Result<Self> {
-        let facts = &self.entered()?.facts;
-        let source = Self::new(self.caller.without_permit(), self.settings.clone(), self.course.clone());
-        let owner = source.enter(bucket, facts.clone(), false).await?.owner_id;
-        facts.check_owner("x-amz-source-expected-bucket-owner", owner)?;
+        let attributes = &self.resolved()?.attributes;
+        let source = Self::new(self.caller.without_permit(), self.settings.clone(), self.context.clone());
+        let owner = source.resolve_bucket(bucket, attributes.clone(), false).await?.owner_id;
+        attributes.check_owner("x-amz-source-expected-bucket-owner", owner)?;
         let action = if version.is_some() { Action::GetObjectVersion } else { Action::GetObject };
         source.authorize(Some(key), version, vec![action], |_, _| {}).await?;
         Ok(source)
     }
 
-    /// Whether one command can read the source and write the destination. A command runs as one user under the permit of its
-    /// destination, so the requester's own rights must cover both ends.
+    /// Whether one command can read the source and write the destination. A command runs as one user under the permit
+    /// of its destination, so the requester's own rights must cover both ends.
     pub(super) fn can_link(&self, source: &Self) -> bool {
-        let is_plain =
-            |from: &Entered| from.requester == Some(from.bucket.owner_id) || !from.bucket.settings.has_policy;
-        !self.is_delegated() && !source.is_delegated() && source.entered.get().is_some_and(is_plain)
+        let is_plain = |from: &ResolvedBucketRequest| {
+            from.requester == Some(from.bucket.owner_id) || !from.bucket.settings.has_policy
+        };
+        !self.is_delegated() && !source.is_delegated() && source.resolved.get().is_some_and(is_plain)
     }
 
     /// The session in which `DeleteObjects` deletes one of its keys.
     pub(super) async fn for_deletion(&self, key: &str, version: Option<VersionId>) -> S3Result<Self> {
-        let actions = deletion_actions(&self.entered()?.facts, version.is_some());
-        let one = self.without_permit();
-        one.authorize(Some(key), version, actions, |_, _| {}).await?;
-        Ok(one)
+        let actions = deletion_actions(&self.resolved()?.attributes, version.is_some());
+        let session = self.without_permit();
+        session.authorize(Some(key), version, actions, |_, _| {}).await?;
+        Ok(session)
     }
 
-    /// The session in which a copy writes an object that inherits `tags` from `source`. The requester must be allowed to read
-    /// them there, and to write the object as if the request had sent them.
+    /// The session in which a copy writes an object that inherits `tags` from `source`. The requester must be allowed
+    /// to read them there, and to write the object as if the request had sent them.
     pub(super) async fn inheriting(&self, source: &Self, tags: &[NamedText]) -> S3Result<Self> {
         if tags.is_empty() {
             return Ok(self.clone());
@@ -148,7 +160,8 @@ impl S3Session {
         source.require(if has_version { Action::GetObjectVersionTagging } else { Action::GetObjectTagging }).await?;
         let (permit, tagged) = (self.permit()?, self.without_permit());
         let actions = [&permit.actions[..], &[Action::PutNewObjectTagging]].concat();
-        let add_tags = |context: &mut Context, _| tags.iter().for_each(|tag| context.add_tag(&tag.name, &tag.value));
+        let add_tags =
+            |context: &mut ConditionContext, _| tags.iter().for_each(|tag| context.add_tag(&tag.name, &tag.value));
         tagged.authorize(permit.key.as_deref(), None, actions, add_tags).await?;
         Ok(tagged)
     }
@@ -194,17 +207,17 @@ impl S3Session {
             return Ok(());
         }
         let checked = self.caller.authorize(Permit { actions: vec![action], ..permit.clone() }).await;
-        checked.map(drop).map_err(|error| of(error, About::Object))
+        checked.map(drop).map_err(|error| to_s3(error, S3ResourceKind::Object))
     }
 
     /// The bucket as this node knew it when the request arrived.
     pub(super) fn bucket(&self) -> S3Result<&ResolvedBucket> {
-        Ok(&self.entered()?.bucket)
+        Ok(&self.resolved()?.bucket)
     }
 
     /// The user who signed a request to a bucket. The caller of a delegated request is the bucket's owner instead.
     pub(super) fn requester(&self) -> Option<UserId> {
-        self.entered.get()?.requester
+        self.resolved.get()?.requester
     }
 
     /// The requester, if only a policy or an ACL admits the request.
@@ -218,8 +231,8 @@ impl S3Session {
 
     /// A path, which starts with the bucket's name, in the tree of the bucket's owner.
     pub(super) fn at(&self, path: &FilePath) -> PathRef {
-        let foreign = self.entered.get().filter(|entered| entered.requester != Some(entered.bucket.owner_id));
-        PathRef { owner: foreign.map(|entered| entered.bucket.owner.clone()), path: path.clone() }
+        let foreign = self.resolved.get().filter(|resolved| resolved.requester != Some(resolved.bucket.owner_id));
+        PathRef { owner: foreign.map(|resolved| resolved.bucket.owner.clone()), path: path.clone() }
     }
 
     pub(super) fn file_at(&self, path: &FilePath) -> FileRef {
@@ -227,28 +240,39 @@ impl S3Session {
     }
 
     /// Wraps a handler's output, or records its error for the log.
-    fn tell<T>(&self, answer: S3Result<T>) -> S3Result<S3Response<T>> {
-        answer.map(S3Response::new).map_err(|error| self.course.note(error))
+    fn respond<T>(&self, result: S3Result<T>) -> S3Result<S3Response<T>> {
+        result.map(S3Response::new).map_err(|error| self.context.record_error(error))
     }
 
     /// Runs a handler whose duration depends on the amount of data.
-    pub(super) async fn long<T>(&self, answer: impl Future<Output = S3Result<T>> + Send) -> S3Result<S3Response<T>> {
-        self.tell(answer.await)
+    pub(super) async fn without_deadline<T>(
+        &self,
+        handler: impl Future<Output = S3Result<T>> + Send,
+    ) -> S3Result<S3Response<T>> {
+        self.respond(handler.await)
     }
 
     /// Runs a handler under the request deadline. Each wait has its own timeout, but their sum must not exceed a
     /// client's.
-    pub(super) async fn soon<T>(&self, answer: impl Future<Output = S3Result<T>> + Send) -> S3Result<S3Response<T>> {
-        let late = |_| -> S3Error { of(ApiError::unknown().because("the request took too long"), About::Object) };
-        self.tell(tokio::time::timeout(ANSWERED_WITHIN, answer).await.map_err(late).and_then(|answer| answer))
+    pub(super) async fn with_deadline<T>(
+        &self,
+        handler: impl Future<Output = S3Result<T>> + Send,
+    ) -> S3Result<S3Response<T>> {
+        let timed_out =
+            |_| -> S3Error { to_s3(ApiError::unknown().because("the request took too long"), S3ResourceKind::Object) };
+        self.respond(
+            tokio::time::timeout(REQUEST_DEADLINE, handler).await.map_err(timed_out).and_then(|handler| handler),
+        )
     }
 }
 
 /// The actions of deleting an object or one of its versions. Only a version can be under governance.
-pub(super) fn deletion_actions(facts: &Facts, has_version: bool) -> Vec<Action> {
+pub(super) fn deletion_actions(attributes: &S3RequestAttributes, has_version: bool) -> Vec<Action> {
     match has_version {
         false => vec![Action::DeleteObject],
-        true if facts.bypasses_governance() => vec![Action::DeleteObjectVersion, Action::BypassGovernanceRetention],
+        true if attributes.bypasses_governance() => {
+            vec![Action::DeleteObjectVersion, Action::BypassGovernanceRetention]
+        }
         true => vec![Action::DeleteObjectVersion],
     }
 }

@@ -1,17 +1,17 @@
-//! The small settings of a bucket: versioning, object lock, tags, ownership controls and the public access block. Also the
-//! two functions through which the handlers of all settings reach the service.
+//! The small settings of a bucket: versioning, object lock, tags, ownership controls and the public access block. Also
+//! the two functions through which the handlers of all settings reach the service.
 
 use http::StatusCode;
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::error::{About, custom, of};
+use super::error::{S3ResourceKind, custom, to_s3};
 use super::metadata::{named_tags, tag_set};
 use super::names;
 use super::session::S3Session;
 use ringmaster_directory::error::ApiError;
 use ringmaster_domain::attributes::Tags;
-use ringmaster_domain::query::BucketSettings;
+use ringmaster_domain::query::BucketSettingsStat;
 use ringmaster_domain::rows::{
     self, BucketChange, DefaultLock, MAX_LOCK_YEARS, ObjectLockMode, ObjectLockSettings, Ownership, PublicAccessBlock,
     Versioning,
@@ -25,19 +25,19 @@ const OWNERSHIPS: [(Ownership, &str); 3] = [
 ];
 
 /// All settings of a bucket. Only its owner reads them, or a request that its policy admits.
-pub(super) async fn read(door: &S3Session, bucket: &str) -> S3Result<BucketSettings> {
-    let found = door.caller.bucket_settings(door.file_at(&names::bucket(bucket)?)).await;
-    found.map_err(|error| of(error, About::Bucket))
+pub(super) async fn read(session: &S3Session, bucket: &str) -> S3Result<BucketSettingsStat> {
+    let found = session.caller.bucket_settings(session.file_at(&names::bucket(bucket)?)).await;
+    found.map_err(|error| to_s3(error, S3ResourceKind::Bucket))
 }
 
 /// The settings that clients need in order to write correctly. Everybody with access to the bucket reads them.
-pub(super) async fn summary(door: &S3Session, bucket: &str) -> S3Result<rows::Bucket> {
-    let found = door.caller.bucket(door.file_at(&names::bucket(bucket)?)).await;
-    Ok(found.map_err(|error| of(error, About::Bucket))?.settings)
+pub(super) async fn summary(session: &S3Session, bucket: &str) -> S3Result<rows::Bucket> {
+    let found = session.caller.bucket(session.file_at(&names::bucket(bucket)?)).await;
+    Ok(found.map_err(|error| to_s3(error, S3ResourceKind::Bucket))?.settings)
 }
 
 /// Commits one change, and translates a refusal into the error code that Amazon has for this setting.
-pub(super) async fn change(door: &S3Session, bucket: &str, change: BucketChange) -> S3Result<()> {
+pub(super) async fn change(session: &S3Session, bucket: &str, change: BucketChange) -> S3Result<()> {
     let invalid = match change {
         BucketChange::Versioning(_) | BucketChange::ObjectLock(_) => S3ErrorCode::InvalidBucketState,
         BucketChange::Ownership { .. } => S3ErrorCode::InvalidBucketAclWithObjectOwnership,
@@ -47,21 +47,21 @@ pub(super) async fn change(door: &S3Session, bucket: &str, change: BucketChange)
         BucketChange::Tags { .. } => S3ErrorCode::InvalidTag,
         _ => S3ErrorCode::InvalidRequest,
     };
-    let changed = door.caller.set_bucket(door.file_at(&names::bucket(bucket)?), change).await;
-    changed.map_err(|error| refusal(error, invalid))
+    let changed = session.caller.set_bucket(session.file_at(&names::bucket(bucket)?), change).await;
+    changed.map_err(|error| setting_error(error, invalid))
 }
 
 /// `invalid` is the code of a setting that the state machine rejects as invalid.
-pub(super) fn refusal(error: ApiError, invalid: S3ErrorCode) -> S3Error {
+pub(super) fn setting_error(error: ApiError, invalid: S3ErrorCode) -> S3Error {
     match error.code {
         Code::InvalidRequest => S3Error::with_message(invalid, error.detail),
         Code::AlreadyExists => S3Error::with_message(S3ErrorCode::BucketAlreadyExists, error.detail),
-        _ => of(error, About::Bucket),
+        _ => to_s3(error, S3ResourceKind::Bucket),
     }
 }
 
-pub(super) async fn versioning(door: &S3Session, bucket: String) -> S3Result<GetBucketVersioningOutput> {
-    let status = summary(door, &bucket).await?.versioning.map(|versioning| match versioning {
+pub(super) async fn versioning(session: &S3Session, bucket: String) -> S3Result<GetBucketVersioningOutput> {
+    let status = summary(session, &bucket).await?.versioning.map(|versioning| match versioning {
         Versioning::Enabled => BucketVersioningStatus::ENABLED,
         Versioning::Suspended => BucketVersioningStatus::SUSPENDED,
     });
@@ -69,7 +69,7 @@ pub(super) async fn versioning(door: &S3Session, bucket: String) -> S3Result<Get
 }
 
 pub(super) async fn put_versioning(
-    door: &S3Session,
+    session: &S3Session,
     input: PutBucketVersioningInput,
 ) -> S3Result<PutBucketVersioningOutput> {
     let VersioningConfiguration { mfa_delete, status } = input.versioning_configuration;
@@ -84,13 +84,13 @@ pub(super) async fn put_versioning(
         Some(_) => return Err(s3_error!(MalformedXML, "Status must be Enabled or Suspended")),
         None => return Err(s3_error!(IllegalVersioningConfigurationException, "the configuration needs a Status")),
     };
-    change(door, &input.bucket, BucketChange::Versioning(versioning)).await?;
+    change(session, &input.bucket, BucketChange::Versioning(versioning)).await?;
     Ok(PutBucketVersioningOutput::default())
 }
 
-pub(super) async fn object_lock(door: &S3Session, bucket: String) -> S3Result<GetObjectLockConfigurationOutput> {
+pub(super) async fn object_lock(session: &S3Session, bucket: String) -> S3Result<GetObjectLockConfigurationOutput> {
     let not_set = || s3_error!(ObjectLockConfigurationNotFoundError, "the bucket has no object lock configuration");
-    let settings = summary(door, &bucket).await?.object_lock.ok_or_else(not_set)?;
+    let settings = summary(session, &bucket).await?.object_lock.ok_or_else(not_set)?;
     let period = |length: u32| i32::try_from(length).ok().filter(|length| *length > 0);
     let rule = settings.default.map(|DefaultLock { mode, days, years }| {
         let mode = ObjectLockRetentionMode::from_static(match mode {
@@ -106,7 +106,7 @@ pub(super) async fn object_lock(door: &S3Session, bucket: String) -> S3Result<Ge
 }
 
 pub(super) async fn put_object_lock(
-    door: &S3Session,
+    session: &S3Session,
     input: PutObjectLockConfigurationInput,
 ) -> S3Result<PutObjectLockConfigurationOutput> {
     let configuration = input.object_lock_configuration.unwrap_or_default();
@@ -115,7 +115,7 @@ pub(super) async fn put_object_lock(
     }
     let default =
         configuration.rule.map(|rule| default_lock(rule.default_retention.unwrap_or_default())).transpose()?;
-    change(door, &input.bucket, BucketChange::ObjectLock(ObjectLockSettings { default })).await?;
+    change(session, &input.bucket, BucketChange::ObjectLock(ObjectLockSettings { default })).await?;
     Ok(PutObjectLockConfigurationOutput::default())
 }
 
@@ -137,20 +137,20 @@ fn default_lock(retention: DefaultRetention) -> S3Result<DefaultLock> {
     Ok(lock)
 }
 
-pub(super) async fn tags(door: &S3Session, bucket: String) -> S3Result<GetBucketTaggingOutput> {
+pub(super) async fn tags(session: &S3Session, bucket: String) -> S3Result<GetBucketTaggingOutput> {
     let Tags(tags) =
-        read(door, &bucket).await?.tags.ok_or_else(|| s3_error!(NoSuchTagSet, "the bucket has no tags"))?;
+        read(session, &bucket).await?.tags.ok_or_else(|| s3_error!(NoSuchTagSet, "the bucket has no tags"))?;
     Ok(GetBucketTaggingOutput { tag_set: tag_set(&tags) })
 }
 
-pub(super) async fn put_tags(door: &S3Session, input: PutBucketTaggingInput) -> S3Result<PutBucketTaggingOutput> {
+pub(super) async fn put_tags(session: &S3Session, input: PutBucketTaggingInput) -> S3Result<PutBucketTaggingOutput> {
     let tags = Tags(named_tags(input.tagging.tag_set));
-    change(door, &input.bucket, BucketChange::Tags { to: Some(tags) }).await?;
+    change(session, &input.bucket, BucketChange::Tags { to: Some(tags) }).await?;
     Ok(PutBucketTaggingOutput::default())
 }
 
-pub(super) async fn delete_tags(door: &S3Session, bucket: String) -> S3Result<DeleteBucketTaggingOutput> {
-    change(door, &bucket, BucketChange::Tags { to: None }).await?;
+pub(super) async fn delete_tags(session: &S3Session, bucket: String) -> S3Result<DeleteBucketTaggingOutput> {
+    change(session, &bucket, BucketChange::Tags { to: None }).await?;
     Ok(DeleteBucketTaggingOutput::default())
 }
 
@@ -158,8 +158,8 @@ pub(super) fn parse_ownership(ownership: &ObjectOwnership) -> Option<Ownership> 
     OWNERSHIPS.iter().find(|(_, name)| *name == ownership.as_str()).map(|(ownership, _)| *ownership)
 }
 
-pub(super) async fn ownership(door: &S3Session, bucket: String) -> S3Result<GetBucketOwnershipControlsOutput> {
-    let set = read(door, &bucket).await?.bucket.settings.ownership;
+pub(super) async fn ownership(session: &S3Session, bucket: String) -> S3Result<GetBucketOwnershipControlsOutput> {
+    let set = read(session, &bucket).await?.bucket.settings.ownership;
     let Some((_, name)) = OWNERSHIPS.iter().find(|(ownership, _)| Some(*ownership) == set) else {
         return Err(s3_error!(OwnershipControlsNotFoundError, "the bucket has no ownership controls"));
     };
@@ -168,7 +168,7 @@ pub(super) async fn ownership(door: &S3Session, bucket: String) -> S3Result<GetB
 }
 
 pub(super) async fn put_ownership(
-    door: &S3Session,
+    session: &S3Session,
     input: PutBucketOwnershipControlsInput,
 ) -> S3Result<PutBucketOwnershipControlsOutput> {
     let to = match &input.ownership_controls.rules[..] {
@@ -179,24 +179,24 @@ pub(super) async fn put_ownership(
         let message = "ownership controls need one rule: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter";
         return Err(S3Error::with_message(S3ErrorCode::MalformedXML, message));
     }
-    change(door, &input.bucket, BucketChange::Ownership { to }).await?;
+    change(session, &input.bucket, BucketChange::Ownership { to }).await?;
     Ok(PutBucketOwnershipControlsOutput::default())
 }
 
 pub(super) async fn delete_ownership(
-    door: &S3Session,
+    session: &S3Session,
     bucket: String,
 ) -> S3Result<DeleteBucketOwnershipControlsOutput> {
-    change(door, &bucket, BucketChange::Ownership { to: None }).await?;
+    change(session, &bucket, BucketChange::Ownership { to: None }).await?;
     Ok(DeleteBucketOwnershipControlsOutput::default())
 }
 
 /// The bucket's own block. As at Amazon, the cluster's block applies in addition and is not shown.
-pub(super) async fn public_access_block(door: &S3Session, bucket: String) -> S3Result<GetPublicAccessBlockOutput> {
+pub(super) async fn public_access_block(session: &S3Session, bucket: String) -> S3Result<GetPublicAccessBlockOutput> {
     let not_set = || {
         custom("NoSuchPublicAccessBlockConfiguration", StatusCode::NOT_FOUND, "the bucket has no public access block")
     };
-    let block = read(door, &bucket).await?.bucket.settings.public_access_block.ok_or_else(not_set)?;
+    let block = read(session, &bucket).await?.bucket.settings.public_access_block.ok_or_else(not_set)?;
     let configuration = PublicAccessBlockConfiguration {
         block_public_acls: Some(block.block_public_acls),
         block_public_policy: Some(block.block_public_policy),
@@ -207,7 +207,7 @@ pub(super) async fn public_access_block(door: &S3Session, bucket: String) -> S3R
 }
 
 pub(super) async fn put_public_access_block(
-    door: &S3Session,
+    session: &S3Session,
     input: PutPublicAccessBlockInput,
 ) -> S3Result<PutPublicAccessBlockOutput> {
     let sent = input.public_access_block_configuration;
@@ -217,14 +217,14 @@ pub(super) async fn put_public_access_block(
         block_public_policy: sent.block_public_policy == Some(true),
         restrict_public_buckets: sent.restrict_public_buckets == Some(true),
     };
-    change(door, &input.bucket, BucketChange::PublicAccessBlock { to: Some(block) }).await?;
+    change(session, &input.bucket, BucketChange::PublicAccessBlock { to: Some(block) }).await?;
     Ok(PutPublicAccessBlockOutput::default())
 }
 
 pub(super) async fn delete_public_access_block(
-    door: &S3Session,
+    session: &S3Session,
     bucket: String,
 ) -> S3Result<DeletePublicAccessBlockOutput> {
-    change(door, &bucket, BucketChange::PublicAccessBlock { to: None }).await?;
+    change(session, &bucket, BucketChange::PublicAccessBlock { to: None }).await?;
     Ok(DeletePublicAccessBlockOutput::default())
 }

@@ -1,7 +1,7 @@
 //! Finds the signature of a request, and checks that it covers everything that gives the request its meaning.
 //!
-//! s3s verifies version 4, but only over the headers that the request itself lists as signed. The holder of a presigned URL
-//! could otherwise add `x-amz-copy-source` and copy with its creator's rights. Version 2 is verified in [`v2`].
+//! s3s verifies version 4, but only over the headers that the request itself lists as signed. The holder of a presigned
+//! URL could otherwise add `x-amz-copy-source` and copy with its creator's rights. Version 2 is verified in [`v2`].
 
 use std::borrow::Cow;
 
@@ -12,11 +12,11 @@ use jiff::fmt::rfc2822::DateTimeParser;
 use ring::hmac;
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::body::is_checksum_of_nothing;
+use super::body::is_empty_body_checksum;
 pub(super) use region::accept_any_region;
 pub(super) use unsigned_body::carrier;
 pub(super) use v2::{is_valid_v2, v2_is_disabled, verify_v2};
-pub(super) use verifier::{Key, call, verify};
+pub(super) use verifier::{S3SigningKey, call, verify};
 
 mod region;
 mod unsigned_body;
@@ -42,12 +42,12 @@ const STANDARD_IN_QUERY: [&str; 7] = [
 ];
 pub(super) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// The prefix of the headers that determine what a request does. All of them must be signed.
-const MEANING: &str = "x-amz-";
-const DATE_OF_SIGNATURE: &str = "x-amz-date";
+const AMZ_PREFIX: &str = "x-amz-";
+const AMZ_DATE: &str = "x-amz-date";
 /// The body's digest. A presigned URL need not sign it, because its creator does not have the body yet.
 const CONTENT_SHA256: &str = "x-amz-content-sha256";
 /// The query parameters of a presigned URL that belong to the signature itself.
-const OF_THE_SIGNATURE: [&str; 8] = [
+const SIGNATURE_PARAMETERS: [&str; 8] = [
     "x-amz-algorithm",
     "x-amz-credential",
     "x-amz-date",
@@ -59,25 +59,25 @@ const OF_THE_SIGNATURE: [&str; 8] = [
 ];
 
 /// The decoded parameters of a URL.
-type Query<'a> = [(Cow<'a, str>, Cow<'a, str>)];
+type QueryPairs<'a> = [(Cow<'a, str>, Cow<'a, str>)];
 
 /// How a request is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Signing {
+pub(super) enum SignatureKind {
     Anonymous,
-    V2(Place),
-    V4(Place),
+    V2(SignatureLocation),
+    V4(SignatureLocation),
 }
 
 /// Where a request has its signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum SignatureLocation {
     Header,
-    Query,
+    QueryPairs,
     Form,
 }
 
-impl Signing {
+impl SignatureKind {
     /// The value of the condition key `s3:signatureversion`.
     pub(super) const fn version(self) -> Option<&'static str> {
         match self {
@@ -89,11 +89,11 @@ impl Signing {
 
     /// The value of the condition key `s3:authType`.
     pub(super) const fn auth_type(self) -> Option<&'static str> {
-        let (Self::V2(place) | Self::V4(place)) = self else { return None };
-        Some(match place {
-            Place::Header => "REST-HEADER",
-            Place::Query => "REST-QUERY-STRING",
-            Place::Form => "POST",
+        let (Self::V2(location) | Self::V4(location)) = self else { return None };
+        Some(match location {
+            SignatureLocation::Header => "REST-HEADER",
+            SignatureLocation::QueryPairs => "REST-QUERY-STRING",
+            SignatureLocation::Form => "POST",
         })
     }
 }
@@ -103,7 +103,7 @@ impl Signing {
 ///
 /// # Errors
 /// For a malformed signature, and for headers that it does not cover.
-pub(super) fn signer(head: &mut Parts) -> S3Result<Option<(Signing, String)>> {
+pub(super) fn signer(head: &mut Parts) -> S3Result<Option<(SignatureKind, String)>> {
     let uri = head.uri.clone();
     let query = query_of(&uri);
     let mut authorizations = head.headers.get_all(AUTHORIZATION).iter();
@@ -113,22 +113,23 @@ pub(super) fn signer(head: &mut Parts) -> S3Result<Option<(Signing, String)>> {
         (Some(_), Some(_)) => return Err(malformed()),
     };
     let has = |names: [&str; 2]| query.iter().any(|(key, _)| names.contains(&key.as_ref()));
-    let v2 = |place, signature: v2::Signature<'_>| Some((Signing::V2(place), signature.access_key.to_owned()));
+    let v2 =
+        |location, signature: v2::V2Signature<'_>| Some((SignatureKind::V2(location), signature.access_key.to_owned()));
     let signature = match (authorization, has([v2::SIGNATURE, v2::ACCESS_KEY]), has([SIGNATURE, CREDENTIAL])) {
         (None, false, false) => return Ok(None),
         (Some(text), false, false) if text.starts_with(v2::SCHEME) => {
-            return Ok(v2(Place::Header, v2::Signature::of_header(text)?));
+            return Ok(v2(SignatureLocation::Header, v2::V2Signature::of_header(text)?));
         }
-        (None, true, false) => return Ok(v2(Place::Query, v2::Signature::of_query(&query)?)),
-        (Some(text), false, false) => Signature::of_header(text)?,
-        (None, false, true) => Signature::of_query(&query)?,
+        (None, true, false) => return Ok(v2(SignatureLocation::QueryPairs, v2::V2Signature::of_query(&query)?)),
+        (Some(text), false, false) => V4Signature::of_header(text)?,
+        (None, false, true) => V4Signature::of_query(&query)?,
         _ => return Err(s3_error!(InvalidArgument, "the request has more than one signature: send one")),
     };
     signature.covers(&head.headers, head.uri.authority().is_some())?;
     let access_key = signature.access_key.to_owned();
-    let date = signature.other_date(&head.headers);
-    let place = if signature.presigned { Place::Query } else { Place::Header };
-    if place == Place::Query {
+    let date = signature.fallback_date(&head.headers);
+    let location = if signature.presigned { SignatureLocation::QueryPairs } else { SignatureLocation::Header };
+    if location == SignatureLocation::QueryPairs {
         hoist(&query, &mut head.headers)?;
     }
     // s3s would look for the signature in the body. The content type may have come from the query.
@@ -136,16 +137,16 @@ pub(super) fn signer(head: &mut Parts) -> S3Result<Option<(Signing, String)>> {
         return Err(s3_error!(NotImplemented, "a form is signed by its fields: remove the other signature"));
     }
     if let Some(date) = date {
-        head.headers.insert(DATE_OF_SIGNATURE, date);
+        head.headers.insert(AMZ_DATE, date);
     }
-    Ok(Some((Signing::V4(place), access_key)))
+    Ok(Some((SignatureKind::V4(location), access_key)))
 }
 
 /// The access key in a presigned URL, whether or not the rest of its signature is valid.
 pub(super) fn presigned_key(uri: &Uri) -> Option<String> {
     let query = query_of(uri);
-    let credential = only(&query, CREDENTIAL).and_then(|credential| credential.split('/').next());
-    credential.or_else(|| only(&query, v2::ACCESS_KEY)).map(str::to_owned)
+    let credential = single_value(&query, CREDENTIAL).and_then(|credential| credential.split('/').next());
+    credential.or_else(|| single_value(&query, v2::ACCESS_KEY)).map(str::to_owned)
 }
 
 /// Whether a request posts `multipart/form-data`.
@@ -184,7 +185,7 @@ fn query_of(uri: &Uri) -> Vec<(Cow<'_, str>, Cow<'_, str>)> {
 }
 
 /// The value of a parameter that occurs exactly once.
-fn only<'a>(query: &'a Query<'_>, name: &str) -> Option<&'a str> {
+fn single_value<'a>(query: &'a QueryPairs<'_>, name: &str) -> Option<&'a str> {
     let mut values = query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.as_ref());
     values.next().filter(|_| values.next().is_none())
 }
@@ -197,7 +198,7 @@ fn malformed() -> S3Error {
     s3_error!(AuthorizationHeaderMalformed, "the Authorization header is malformed: sign with {ALGORITHM}")
 }
 
-struct Signature<'a> {
+struct V4Signature<'a> {
     access_key: &'a str,
     /// The date of the credential scope, as `YYYYMMDD`.
     day: &'a str,
@@ -208,7 +209,7 @@ struct Signature<'a> {
     presigned: bool,
 }
 
-impl<'a> Signature<'a> {
+impl<'a> V4Signature<'a> {
     /// Parses `AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…`. Like s3s, it accepts only this order.
     fn of_header(text: &'a str) -> S3Result<Self> {
         let rest = text.strip_prefix(ALGORITHM).filter(|rest| rest.starts_with(' ')).ok_or_else(malformed)?;
@@ -221,9 +222,9 @@ impl<'a> Signature<'a> {
         Self::new(credential, signed, value, false)
     }
 
-    fn of_query(query: &'a Query<'_>) -> S3Result<Self> {
+    fn of_query(query: &'a QueryPairs<'_>) -> S3Result<Self> {
         let one = |name: &str| {
-            only(query, name).ok_or_else(|| {
+            single_value(query, name).ok_or_else(|| {
                 s3_error!(
                     AuthorizationQueryParametersError,
                     "a presigned URL must have {name} exactly once: generate a new URL"
@@ -260,20 +261,20 @@ impl<'a> Signature<'a> {
         if !is_signed(HOST.as_str()) || !(has_authority || headers.contains_key(HOST)) {
             return Err(s3_error!(AccessDenied, "the signature does not cover the host header: sign it as well"));
         }
-        let counts = |name: &&str| name.starts_with(MEANING) && !(self.presigned && *name == CONTENT_SHA256);
-        match headers.keys().map(HeaderName::as_str).filter(counts).find(|name| !is_signed(name)) {
+        let must_be_signed = |name: &&str| name.starts_with(AMZ_PREFIX) && !(self.presigned && *name == CONTENT_SHA256);
+        match headers.keys().map(HeaderName::as_str).filter(must_be_signed).find(|name| !is_signed(name)) {
             None => Ok(()),
             Some(name) => Err(s3_error!(
                 AccessDenied,
-                "the signature does not cover the header {name}: sign every header whose name starts with {MEANING}"
+                "the signature does not cover the header {name}: sign every header whose name starts with {AMZ_PREFIX}"
             )),
         }
     }
 
     /// Derives `x-amz-date` from a signed `Date` header if it is missing. Some clients sign only `Date`, but s3s reads
     /// only `x-amz-date`.
-    fn other_date(&self, headers: &HeaderMap) -> Option<HeaderValue> {
-        if self.presigned || headers.contains_key(DATE_OF_SIGNATURE) || !self.signed.contains(&DATE.as_str()) {
+    fn fallback_date(&self, headers: &HeaderMap) -> Option<HeaderValue> {
+        if self.presigned || headers.contains_key(AMZ_DATE) || !self.signed.contains(&DATE.as_str()) {
             return None;
         }
         // Some clients send a numeric time zone.
@@ -284,31 +285,31 @@ impl<'a> Signature<'a> {
 
 /// Whether a lower-case parameter of a presigned URL is part of the signature or takes the place of a header.
 pub(super) fn stands_for_header(name: &str) -> bool {
-    name.starts_with(MEANING) || STANDARD_IN_QUERY.contains(&name)
+    name.starts_with(AMZ_PREFIX) || STANDARD_IN_QUERY.contains(&name)
 }
 
 /// Turns the parameters of a presigned URL that stand for headers into headers.
-fn hoist(query: &Query<'_>, headers: &mut HeaderMap) -> S3Result<()> {
+fn hoist(query: &QueryPairs<'_>, headers: &mut HeaderMap) -> S3Result<()> {
     for (name, value) in query {
         let name = name.to_ascii_lowercase();
         // Some SDKs presign an upload with the checksum of an empty body, because they do not have the body yet.
         if !stands_for_header(&name)
-            || OF_THE_SIGNATURE.contains(&name.as_str())
-            || is_checksum_of_nothing(&name, value)
+            || SIGNATURE_PARAMETERS.contains(&name.as_str())
+            || is_empty_body_checksum(&name, value)
         {
             continue;
         }
-        let wrong = || {
+        let invalid = || {
             s3_error!(
                 AuthorizationQueryParametersError,
                 "the parameter \"{}\" is not a valid header",
                 name.escape_debug()
             )
         };
-        let value = HeaderValue::from_str(value).map_err(|_| wrong())?;
-        let header = HeaderName::from_bytes(name.as_bytes()).map_err(|_| wrong())?;
+        let value = HeaderValue::from_str(value).map_err(|_| invalid())?;
+        let header = HeaderName::from_bytes(name.as_bytes()).map_err(|_| invalid())?;
         let sent = headers.entry(header).or_insert_with(|| value.clone());
-        if *sent != value && (name.starts_with(MEANING) || name == "content-md5") {
+        if *sent != value && (name.starts_with(AMZ_PREFIX) || name == "content-md5") {
             return Err(s3_error!(InvalidArgument, "{name} has different values in the URL and in a header: send one"));
         }
     }

@@ -4,30 +4,30 @@ use futures_util::{StreamExt, stream};
 use s3s::dto::ChecksumAlgorithm;
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::error::{About, of};
+use super::error::{S3ResourceKind, to_s3};
 use super::names;
 use super::session::S3Session;
-use ringmaster_directory::service::files::Paging;
-use ringmaster_domain::attributes::Algorithm;
+use ringmaster_directory::service::files::PageParams;
+use ringmaster_domain::attributes::ChecksumKind;
 use ringmaster_domain::query::{MAX_PAGE, UploadStat};
 use ringmaster_domain::rows::Upload;
-use ringmaster_domain::terms::Purpose;
+use ringmaster_domain::terms::UploadPurpose;
 use ringmaster_domain::{ContentId, FilePath, WallTime};
 use ringmaster_protocol::problem::Code;
 
 /// The header under which an upload stores the checksum algorithm that its client chose.
 pub(super) const ALGORITHM: &str = "x-amz-checksum-algorithm";
-const ALGORITHMS: [(&str, Algorithm); 5] = [
-    (ChecksumAlgorithm::CRC32, Algorithm::Crc32),
-    (ChecksumAlgorithm::CRC32C, Algorithm::Crc32c),
-    (ChecksumAlgorithm::CRC64NVME, Algorithm::Crc64Nvme),
-    (ChecksumAlgorithm::SHA1, Algorithm::Sha1),
-    (ChecksumAlgorithm::SHA256, Algorithm::Sha256),
+const ALGORITHMS: [(&str, ChecksumKind); 5] = [
+    (ChecksumAlgorithm::CRC32, ChecksumKind::Crc32),
+    (ChecksumAlgorithm::CRC32C, ChecksumKind::Crc32c),
+    (ChecksumAlgorithm::CRC64NVME, ChecksumKind::Crc64Nvme),
+    (ChecksumAlgorithm::SHA1, ChecksumKind::Sha1),
+    (ChecksumAlgorithm::SHA256, ChecksumKind::Sha256),
 ];
 /// Maximum pages to read of one user's uploads. A user has at most 1,000 uploads, which is one page.
 const MAX_PAGES: usize = 10;
 /// Uploads of a deleted bucket that are aborted concurrently.
-const ABORTED_AT_ONCE: usize = 32;
+const MAX_CONCURRENT_ABORTS: usize = 32;
 
 pub(super) fn no_upload() -> S3Error {
     s3_error!(NoSuchUpload, "this key has no such upload: it was completed, was aborted or has expired")
@@ -38,7 +38,7 @@ pub(super) fn id(text: &str) -> S3Result<ContentId> {
 }
 
 /// Parses the name of a checksum algorithm.
-pub(super) fn algorithm(name: &str) -> S3Result<Algorithm> {
+pub(super) fn algorithm(name: &str) -> S3Result<ChecksumKind> {
     let known = ALGORITHMS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
     known.map(|(_, algorithm)| *algorithm).ok_or_else(|| {
         s3_error!(NotImplemented, "unsupported checksum algorithm: use CRC32, CRC32C, CRC64NVME, SHA1 or SHA256")
@@ -57,12 +57,12 @@ pub(super) fn initiated(upload: &Upload) -> WallTime {
 }
 
 /// The path that a multipart upload writes to, if that is in the tree of the request's bucket.
-fn destination<'a>(door: &S3Session, upload: &'a Upload) -> Option<&'a FilePath> {
-    let (Purpose::Write { at, .. }, Ok(bucket)) = (&upload.purpose, door.bucket()) else { return None };
+fn destination<'a>(session: &S3Session, upload: &'a Upload) -> Option<&'a FilePath> {
+    let (UploadPurpose::Write { at, .. }, Ok(bucket)) = (&upload.purpose, session.bucket()) else { return None };
     let is_in_tree = match &at.owner {
         Some(owner) => *owner == bucket.owner,
         // The upload is in its own user's tree. Everybody but a grantee acts as the bucket's owner.
-        None => door.guest().is_some() || door.requester().is_none_or(|user| user == bucket.owner_id),
+        None => session.guest().is_some() || session.requester().is_none_or(|user| user == bucket.owner_id),
     };
     (is_in_tree && upload.parts.is_some()).then_some(&at.path)
 }
@@ -74,28 +74,28 @@ pub(super) fn path(bucket: &str, key: &str) -> S3Result<FilePath> {
 }
 
 /// An unfinished upload, or `None` if there is none with this id. An upload to another path is `NoSuchUpload`.
-pub(super) async fn find(door: &S3Session, id: ContentId, path: &FilePath) -> S3Result<Option<Upload>> {
-    match door.caller.upload_in_parts(id).await {
-        Ok(found) if destination(door, &found.upload) == Some(path) => Ok(Some(found.upload)),
+pub(super) async fn find(session: &S3Session, id: ContentId, path: &FilePath) -> S3Result<Option<Upload>> {
+    match session.caller.upload_in_parts(id).await {
+        Ok(found) if destination(session, &found.upload) == Some(path) => Ok(Some(found.upload)),
         Ok(_) => Err(no_upload()),
         Err(error) if error.code == Code::NotFound => Ok(None),
-        Err(error) => Err(of(error, About::Upload)),
+        Err(error) => Err(to_s3(error, S3ResourceKind::Upload)),
     }
 }
 
 /// The unfinished upload that a request names by bucket, key and id.
-pub(super) async fn named(door: &S3Session, bucket: &str, key: &str, text: &str) -> S3Result<(ContentId, Upload)> {
+pub(super) async fn require(session: &S3Session, bucket: &str, key: &str, text: &str) -> S3Result<(ContentId, Upload)> {
     let id = id(text)?;
-    Ok((id, find(door, id, &path(bucket, key)?).await?.ok_or_else(no_upload)?))
+    Ok((id, find(session, id, &path(bucket, key)?).await?.ok_or_else(no_upload)?))
 }
 
 /// The caller's unfinished uploads to a bucket, with their keys, in no particular order.
-pub(super) async fn in_bucket(door: &S3Session, bucket: &FilePath) -> S3Result<Vec<(String, UploadStat)>> {
+pub(super) async fn in_bucket(session: &S3Session, bucket: &FilePath) -> S3Result<Vec<(String, UploadStat)>> {
     let (mut found, mut cursor) = (Vec::new(), None);
     for _ in 0..MAX_PAGES {
-        let page = door.caller.uploads(Paging { cursor, limit: MAX_PAGE }).await;
-        let page = page.map_err(|error| of(error, About::Bucket))?;
-        let keyed = |stat: UploadStat| Some((names::key(bucket, destination(door, &stat.upload)?)?, stat));
+        let page = session.caller.uploads(PageParams { cursor, limit: MAX_PAGE }).await;
+        let page = page.map_err(|error| to_s3(error, S3ResourceKind::Bucket))?;
+        let keyed = |stat: UploadStat| Some((names::key(bucket, destination(session, &stat.upload)?)?, stat));
         found.extend(page.uploads.into_iter().filter_map(keyed));
         cursor = page.next;
         if cursor.is_none() {
@@ -105,15 +105,15 @@ pub(super) async fn in_bucket(door: &S3Session, bucket: &FilePath) -> S3Result<V
     Ok(found)
 }
 
-/// Aborts the uploads of a bucket that has been deleted. An upload that is left over cannot be completed without its bucket,
-/// and expires.
-pub(super) async fn abort_all(door: &S3Session, ids: Vec<ContentId>) {
+/// Aborts the uploads of a bucket that has been deleted. An upload that is left over cannot be completed without its
+/// bucket, and expires.
+pub(super) async fn abort_all(session: &S3Session, ids: Vec<ContentId>) {
     let abort = |id| async move {
-        if let Err(error) = door.caller.end_upload(id).await
+        if let Err(error) = session.caller.end_upload(id).await
             && error.code != Code::NotFound
         {
             tracing::warn!(code = error.code.as_str(), "an upload to a deleted bucket was not aborted; it will expire");
         }
     };
-    stream::iter(ids).for_each_concurrent(ABORTED_AT_ONCE, abort).await;
+    stream::iter(ids).for_each_concurrent(MAX_CONCURRENT_ABORTS, abort).await;
 }

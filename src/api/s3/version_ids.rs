@@ -30,7 +30,7 @@ mod tests {
     use s3s::S3ErrorCode;
 
     #[test]
-    fn each_version_id_has_one_spelling() {
+    fn fuzz_each_version_id_has_one_spelling() {
         let id = VersionId::Of(Etag { file_id: FileId(0xab), version: Version(7) });
         assert_eq!(text(id), "00000000000000ab0000000000000007");
         for id in [id, VersionId::Null] {

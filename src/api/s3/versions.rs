@@ -3,10 +3,10 @@
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::buckets::missing;
-use super::error::{About, of};
+use super::buckets::object_error;
+use super::error::{S3ResourceKind, to_s3};
 use super::folders;
-use super::names::{self, Object};
+use super::names::{self, ObjectPath};
 use super::session::S3Session;
 use super::version_ids::{parse, text};
 use crate::headers::dates::http_date;
@@ -21,51 +21,61 @@ const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker")
 const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
 
 /// The `x-amz-version-id` of a write, which Amazon leaves out for the null version.
-pub(super) fn written(stat: &Stat) -> Option<String> {
+pub(super) fn id_of_write(stat: &Stat) -> Option<String> {
     let content = stat.content.as_ref()?;
     let id = VersionId::Of(Etag { file_id: stat.file_id, version: content.version });
     content.attributes.as_ref()?.versioned.then(|| text(id))
 }
 
 /// The `x-amz-version-id` of a read that asked for `id` and found `stat`.
-pub(super) fn read(door: &S3Session, id: Option<VersionId>, stat: &Stat) -> Option<String> {
-    id.map(text).or_else(|| written(stat)).or_else(|| is_versioned(door).then(|| text(VersionId::Null)))
+pub(super) fn id_of_read(session: &S3Session, id: Option<VersionId>, stat: &Stat) -> Option<String> {
+    id.map(text).or_else(|| id_of_write(stat)).or_else(|| is_versioned(session).then(|| text(VersionId::Null)))
 }
 
-fn is_versioned(door: &S3Session) -> bool {
-    door.bucket().is_ok_and(|bucket| bucket.settings.versioning.is_some())
+fn is_versioned(session: &S3Session) -> bool {
+    session.bucket().is_ok_and(|bucket| bucket.settings.versioning.is_some())
 }
 
 /// A version of an object that is not a delete marker.
-pub(super) struct Found {
+pub(super) struct FoundObjectVersion {
     /// `content` is always set, even for a folder object.
     pub(super) stat: Stat,
     pub(super) version_id: Option<String>,
 }
 
 /// Finds the version that a request names, or else the current one.
-pub(super) async fn find(door: &S3Session, bucket: &str, key: &str, version: Option<&str>) -> S3Result<Found> {
+pub(super) async fn find(
+    session: &S3Session,
+    bucket: &str,
+    key: &str,
+    version: Option<&str>,
+) -> S3Result<FoundObjectVersion> {
     let (object, id) = (names::existing(bucket, key)?, parse(version)?);
-    let stat = stat(door, bucket, &object, id).await?;
-    Ok(Found { version_id: read(door, id, &stat), stat })
+    let stat = stat(session, bucket, &object, id).await?;
+    Ok(FoundObjectVersion { version_id: id_of_read(session, id, &stat), stat })
 }
 
 /// As [`find`], for a parsed request.
-pub(super) async fn stat(door: &S3Session, bucket: &str, object: &Object, id: Option<VersionId>) -> S3Result<Stat> {
+pub(super) async fn stat(
+    session: &S3Session,
+    bucket: &str,
+    object: &ObjectPath,
+    id: Option<VersionId>,
+) -> S3Result<Stat> {
     if object.is_directory {
         check_folder(id)?;
-        return folders::stat(door, bucket, object).await;
+        return folders::stat(session, bucket, object).await;
     }
-    match door.caller.object_version(door.at(&object.path), id).await {
-        Ok(found) if found.is_marker => Err(marker(&found, id)),
+    match session.caller.object_version(session.at(&object.path), id).await {
+        Ok(found) if found.is_marker => Err(marker_error(&found, id)),
         Ok(found) => Ok(found.stat),
-        Err(error) => Err(absent(door, bucket, id, error).await),
+        Err(error) => Err(not_found_error(session, bucket, id, error).await),
     }
 }
 
 /// Changes the version that a request names, or else the current one. Returns its id.
 pub(super) async fn change(
-    door: &S3Session,
+    session: &S3Session,
     bucket: &str,
     key: &str,
     version: Option<&str>,
@@ -75,33 +85,33 @@ pub(super) async fn change(
     if object.is_directory {
         check_folder(id)?;
     }
-    match door.caller.set_version(door.at(&object.path), object.is_directory, id, change).await {
+    match session.caller.set_version(session.at(&object.path), object.is_directory, id, change).await {
         Ok(changed) => Ok(changed.id.map(text)),
         Err(error) => {
             if matches!(error.code, Code::NotFound | Code::InvalidRequest) {
-                stat(door, bucket, &object, id).await?;
+                stat(session, bucket, &object, id).await?;
             }
-            Err(of(error, About::Object))
+            Err(to_s3(error, S3ResourceKind::Object))
         }
     }
 }
 
 /// The error for a file whose bytes could not be found: it may be a directory or have a delete marker.
-pub(super) async fn unreadable(
-    door: &S3Session,
+pub(super) async fn read_error(
+    session: &S3Session,
     bucket: &str,
-    object: &Object,
+    object: &ObjectPath,
     id: Option<VersionId>,
     error: ApiError,
 ) -> S3Error {
     if !matches!(error.code, Code::NotFound | Code::InvalidRequest) {
-        return of(error, About::Object);
+        return to_s3(error, S3ResourceKind::Object);
     }
-    if error.code == Code::NotFound && !is_versioned(door) {
-        return absent(door, bucket, id, error).await;
+    if error.code == Code::NotFound && !is_versioned(session) {
+        return not_found_error(session, bucket, id, error).await;
     }
     // If this second lookup finds a version, it was written after the read failed.
-    stat(door, bucket, object, id).await.err().unwrap_or_else(names::no_key)
+    stat(session, bucket, object, id).await.err().unwrap_or_else(names::no_key)
 }
 
 /// Folder objects have only the null version.
@@ -113,10 +123,10 @@ fn no_version() -> S3Error {
     s3_error!(NoSuchVersion, "this key has no version with that id: list its versions")
 }
 
-async fn absent(door: &S3Session, bucket: &str, id: Option<VersionId>, error: ApiError) -> S3Error {
-    let mut error = missing(door, bucket, error).await;
+async fn not_found_error(session: &S3Session, bucket: &str, id: Option<VersionId>, error: ApiError) -> S3Error {
+    let mut error = object_error(session, bucket, error).await;
     if *error.code() == S3ErrorCode::NoSuchKey {
-        if id.is_some_and(|id| id != VersionId::Null || is_versioned(door)) {
+        if id.is_some_and(|id| id != VersionId::Null || is_versioned(session)) {
             return no_version();
         }
         error.set_headers(HeaderMap::from_iter([(DELETE_MARKER, HeaderValue::from_static("false"))]));
@@ -125,10 +135,10 @@ async fn absent(door: &S3Session, bucket: &str, id: Option<VersionId>, error: Ap
 }
 
 /// A key whose latest version is a delete marker does not exist. Asked for by its id, a marker can only be deleted.
-fn marker(found: &ObjectVersion, asked: Option<VersionId>) -> S3Error {
+fn marker_error(found: &ObjectVersion, requested: Option<VersionId>) -> S3Error {
     let mut headers = vec![(DELETE_MARKER, "true".to_owned()), (VERSION_ID, text(found.id))];
     let mut error = names::no_key();
-    if asked.is_some() {
+    if requested.is_some() {
         error = s3_error!(MethodNotAllowed, "this version is a delete marker, which can only be deleted");
         headers.push((header::LAST_MODIFIED, http_date(found.stat.modified_at)));
         headers.push((header::ALLOW, "DELETE".to_owned()));

@@ -5,13 +5,13 @@ use std::fmt::Write as _;
 use std::sync::LazyLock;
 
 /// One file of the page.
-pub(super) struct Asset {
+pub(super) struct WebAsset {
     /// The folder and the file name.
-    at: (&'static str, &'static str),
+    path: (&'static str, &'static str),
     pub(super) content_type: &'static str,
     pub(super) bytes: &'static [u8],
     /// The value of the `ETag` header, with its quotes.
-    pub(super) tag: String,
+    pub(super) etag: String,
 }
 
 macro_rules! page {
@@ -42,20 +42,20 @@ page! {
     words: "browse.de.js" "browse.en.js" "buckets.de.js" "buckets.en.js" "de.js" "edit.de.js" "edit.en.js" "en.js" "links.de.js" "links.en.js";
 }
 
-static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| {
-    let asset = |&(folder, name, bytes): &(&'static str, &'static str, &'static [u8])| Asset {
-        at: (folder, name),
+static ASSETS: LazyLock<Vec<WebAsset>> = LazyLock::new(|| {
+    let asset = |&(folder, name, bytes): &(&'static str, &'static str, &'static [u8])| WebAsset {
+        path: (folder, name),
         content_type: content_type(name),
         bytes,
-        tag: format!("\"{}\"", hex::encode(&sha256(bytes).0[..12])),
+        etag: format!("\"{}\"", hex::encode(&sha256(bytes).0[..12])),
     };
     FILES.iter().map(asset).collect()
 });
 
-/// The page, with the members' origins, the base URL of links, and the identity provider's login URL and host. All are parsed
-/// URLs, so nothing needs escaping.
-pub(super) fn page(members: &str, public_url: &str, entrance: Option<(String, String)>) -> String {
-    let (begin, issuer) = entrance.unwrap_or_default();
+/// The page, with the members' origins, the base URL of links, and the identity provider's login URL and host. All are
+/// parsed URLs, so nothing needs escaping.
+pub(super) fn page(members: &str, public_url: &str, oidc_login: Option<(String, String)>) -> String {
+    let (begin, issuer) = oidc_login.unwrap_or_default();
     PAGE.replace("<!-- members -->", members)
         .replace("<!-- public url -->", public_url)
         .replace("<!-- begin -->", &begin)
@@ -81,7 +81,7 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 
 fn content_type(name: &str) -> &'static str {
-    match name.rsplit_once('.').map(|(_, ending)| ending) {
+    match name.rsplit_once('.').map(|(_, extension)| extension) {
         Some("js") => SCRIPT,
         Some("css") => STYLE,
         Some("svg") => "image/svg+xml",
@@ -89,8 +89,8 @@ fn content_type(name: &str) -> &'static str {
     }
 }
 
-pub(super) fn find(folder: &str, name: &str) -> Option<&'static Asset> {
-    ASSETS.iter().find(|asset| asset.at == (folder, name))
+pub(super) fn find(folder: &str, name: &str) -> Option<&'static WebAsset> {
+    ASSETS.iter().find(|asset| asset.path == (folder, name))
 }
 
 #[cfg(test)]
@@ -105,7 +105,7 @@ mod tests {
     const MAX_LINES: usize = 300;
 
     #[test]
-    fn all_files_of_the_page_are_part_of_the_program_and_short() {
+    fn all_assets_are_embedded_and_short() {
         let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("web/page");
         let names = |folder: &Path| -> BTreeSet<String> {
             let entries = fs::read_dir(folder).expect("the folder is there").map(|entry| entry.expect("an entry"));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_names_its_parts_and_the_members() {
+    fn page_lists_assets_and_members() {
         let page = page("http://a:1 http://b:1", "", None);
         assert!(page.contains("content=\"http://a:1 http://b:1\""), "{page}");
         assert!(page.contains("href=\"/web/vendor/preact.js\"") && !page.contains("<!--"), "{page}");

@@ -7,23 +7,24 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
-use ringmaster_directory::node::App;
+use ringmaster_directory::node::SharedNode;
 
 /// The request headers that a page may send, besides those that CORS always allows.
-const SENT: &str = "authorization, content-type, idempotency-key, if-match, lock-token, range, repr-digest, \
+const ALLOWED_HEADERS: &str = "authorization, content-type, idempotency-key, if-match, lock-token, range, repr-digest, \
                     ringmaster-routing, tus-resumable, upload-length, upload-metadata, upload-offset, x-oc-mtime, \
                     x-request-id";
 /// The response headers that a page may read, besides those that CORS always exposes.
-const TOLD: &str = "accept-ranges, content-range, etag, location, repr-digest, retry-after, ringmaster-file-id, \
+const EXPOSED_HEADERS: &str = "accept-ranges, content-range, etag, location, repr-digest, retry-after, ringmaster-file-id, \
                     ringmaster-uncommitted, tus-resumable, upload-expires, upload-length, upload-offset, \
                     x-request-id";
 const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
 /// Seconds for which a browser may cache a preflight response. Membership rarely changes.
-const REMEMBERED: &str = "600";
+const PREFLIGHT_MAX_AGE: &str = "600";
 
-/// Adds CORS headers for pages that other members served. Cookies are not allowed: the page sends the login token itself.
-pub(crate) async fn admit<F: Future<Output = Response>>(
-    node: &App,
+/// Adds CORS headers for pages that other members served. Cookies are not allowed: the page sends the login token
+/// itself.
+pub(crate) async fn member_cors<F: Future<Output = Response>>(
+    node: &SharedNode,
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
@@ -31,30 +32,30 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     let is_preflight = origin.is_some()
         && request.method() == Method::OPTIONS
         && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-    let mut response = if is_preflight { may_call() } else { next(request).await };
+    let mut response = if is_preflight { preflight_response() } else { next(request).await };
     let Some(origin) = origin else { return response };
     let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(TOLD));
+    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
     headers.append(header::VARY, HeaderValue::from_static("origin"));
     response
 }
 
-fn may_call() -> Response {
+fn preflight_response() -> Response {
     let mut headers = HeaderMap::new();
     headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
-    headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(SENT));
-    headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(REMEMBERED));
+    headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS));
+    headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(PREFLIGHT_MAX_AGE));
     (StatusCode::NO_CONTENT, headers).into_response()
 }
 
-fn is_member(node: &App, origin: &HeaderValue) -> bool {
+fn is_member(node: &SharedNode, origin: &HeaderValue) -> bool {
     origin.to_str().is_ok_and(|origin| members(node).split(' ').any(|member| member == origin))
 }
 
 /// The members' origins, separated by spaces.
-pub(super) fn members(node: &App) -> String {
-    let origins: Vec<String> = node.urls_of_members().iter().filter_map(|url| origin(url)).collect();
+pub(super) fn members(node: &SharedNode) -> String {
+    let origins: Vec<String> = node.member_urls().iter().filter_map(|url| origin(url)).collect();
     origins.join(" ")
 }
 
@@ -66,7 +67,7 @@ pub(super) fn origin(url: &str) -> Option<String> {
 
 /// Lets the page call only its own node and the other members, and run only its own script files. Inline scripts are
 /// forbidden.
-pub(super) fn policy(members: &str) -> String {
+pub(super) fn content_security_policy(members: &str) -> String {
     [
         "default-src 'none'",
         "script-src 'self'",

@@ -3,10 +3,10 @@
 use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
 
-use super::{Folder, read_text};
+use super::{BackupFolder, read_text};
 use crate::damaged;
-use crate::format::Head;
-use crate::index::Index;
+use crate::format::BackupIndexHeader;
+use crate::index::BackupIndex;
 use ringmaster_platform::fs;
 
 /// The format of a folder of index-only backups. A folder of full backups names no format.
@@ -14,7 +14,7 @@ const INDEX_ONLY_FORMAT: u32 = 2;
 
 /// The cluster is named in every index too, so that a change of this file is noticed.
 #[derive(Serialize, Deserialize)]
-struct Label {
+struct BackupFolderLabel {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     format: Option<u32>,
     cluster_id: String,
@@ -23,12 +23,12 @@ struct Label {
     index_only: bool,
 }
 
-impl Folder {
+impl BackupFolder {
     /// Reserves the folder for full backups of this cluster.
     ///
     /// # Errors
     /// When it holds another cluster's backups, or index-only ones.
-    pub fn claim(&self, head: &Head) -> anyhow::Result<()> {
+    pub fn claim(&self, head: &BackupIndexHeader) -> anyhow::Result<()> {
         self.claim_for(head, false)
     }
 
@@ -36,12 +36,12 @@ impl Folder {
     ///
     /// # Errors
     /// When it holds another cluster's backups, or full ones.
-    pub fn claim_index_only(&self, head: &Head) -> anyhow::Result<()> {
+    pub fn claim_index_only(&self, head: &BackupIndexHeader) -> anyhow::Result<()> {
         self.claim_for(head, true)
     }
 
     /// The kinds do not share a folder, so that frequent index-only backups never displace the full ones.
-    fn claim_for(&self, head: &Head, index_only: bool) -> anyhow::Result<()> {
+    fn claim_for(&self, head: &BackupIndexHeader, index_only: bool) -> anyhow::Result<()> {
         let (path, root) = (self.label_path(), self.root.display());
         if fs::exists(&path) {
             self.belongs(head)?;
@@ -49,18 +49,19 @@ impl Folder {
             ensure!(self.is_index_only()? == index_only, "{root} holds {kind} backups: use one folder for each kind");
             return Ok(());
         }
-        // Without its label, the folder could be taken for another cluster's or kind, whose pruning would remove its backups.
+        // Without its label, the folder could be taken for another cluster's or kind, whose pruning would remove its
+        // backups.
         if let Some(newest) = self.list()?.pop() {
-            let is_same = !index_only && Index::open(&newest)?.head.cluster_id == head.cluster_id;
+            let is_same = !index_only && BackupIndex::open(&newest)?.head.cluster_id == head.cluster_id;
             ensure!(is_same, "{root} holds backups but no backup.json: restore that file, or use another folder");
         }
-        let label = Label {
+        let label = BackupFolderLabel {
             format: index_only.then_some(INDEX_ONLY_FORMAT),
             cluster_id: head.cluster_id.clone(),
             cluster_name: head.cluster_name.clone(),
             index_only,
         };
-        self.write_whole(&path, serde_json::to_string(&label)?.as_bytes())
+        self.write_atomically(&path, serde_json::to_string(&label)?.as_bytes())
     }
 
     /// Whether the folder's backups consist of their indexes alone.
@@ -71,10 +72,10 @@ impl Folder {
         Ok(self.label()?.index_only)
     }
 
-    fn label(&self) -> anyhow::Result<Label> {
+    fn label(&self) -> anyhow::Result<BackupFolderLabel> {
         let path = self.label_path();
         let text = read_text(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        let label: Label = serde_json::from_str(&text).map_err(|error| damaged(&path, error))?;
+        let label: BackupFolderLabel = serde_json::from_str(&text).map_err(|error| damaged(&path, error))?;
         if let Some(format) = label.format.filter(|format| *format > INDEX_ONLY_FORMAT) {
             bail!("{} has format {format}: use the release that wrote it, or a newer one", path.display());
         }
@@ -83,7 +84,7 @@ impl Folder {
 
     /// # Errors
     /// If the folder and the index belong to different clusters.
-    pub fn belongs(&self, head: &Head) -> anyhow::Result<()> {
+    pub fn belongs(&self, head: &BackupIndexHeader) -> anyhow::Result<()> {
         let (path, label) = (self.label_path(), self.label()?);
         if label.cluster_id != head.cluster_id || label.cluster_name != head.cluster_name {
             bail!(

@@ -6,18 +6,18 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use serde::Serialize;
 
-use super::{Fetched, Folder, READERS, index_name, log_entry, private};
-use crate::index::Index;
+use super::{BackupBlobStatus, BackupFolder, READERS_LOCK, index_name, log_entry, open_lock_file};
+use crate::index::BackupIndex;
 use crate::sync_dir;
 use ringmaster_domain::BlobId;
 use ringmaster_platform::fs;
 
 /// Blob ids that a sweep holds in memory at once: about 64 MiB.
-const SWEPT_AT_ONCE: u64 = 2_000_000;
+const MAX_IDS_IN_MEMORY: u64 = 2_000_000;
 
 /// The numbers of indexes, blobs and bytes that a sweep removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Swept {
+pub struct BackupSweepStats {
     pub indexes: u64,
     pub blobs: u64,
     pub bytes: u64,
@@ -27,7 +27,7 @@ pub struct Swept {
     pub kept_incomplete: u64,
 }
 
-impl Folder {
+impl BackupFolder {
     /// Keeps the newest `keep` indexes and the newest `keep` complete ones, and removes the others with all
     /// unreferenced blobs. An index that was renamed or copied here by hand is kept and not counted.
     ///
@@ -37,84 +37,84 @@ impl Folder {
     ///
     /// # Errors
     /// If the folder has a reader, or an index to keep is damaged. Nothing more is removed then.
-    pub fn sweep(&self, keep: usize) -> anyhow::Result<Swept> {
-        let alone = private(&self.root.join(READERS))?;
-        if alone.try_lock().is_err() {
+    pub fn sweep(&self, keep: usize) -> anyhow::Result<BackupSweepStats> {
+        let readers_lock = open_lock_file(&self.root.join(READERS_LOCK))?;
+        if readers_lock.try_lock().is_err() {
             bail!(
                 "the backup is complete, but old backups were not removed: a restore or verification is reading {}. \
                  Run the same command again when it has finished",
                 self.root.display()
             );
         }
-        let mut swept = Swept::default();
+        let mut stats = BackupSweepStats::default();
         let keep = keep.max(1);
-        let (mut kept, mut gone, mut whole) = (Vec::new(), Vec::new(), 0);
-        let mut there = HashSet::new();
+        let (mut kept, mut expired, mut complete) = (Vec::new(), Vec::new(), 0);
+        let mut present = HashSet::new();
         let is_index_only = self.is_index_only()?;
         let is_ours = |path: &PathBuf| log_entry(path).is_some_and(|entry| path.ends_with(index_name(entry)));
         let (ours, others): (Vec<_>, Vec<_>) = self.list()?.into_iter().partition(is_ours);
         for path in others {
-            kept.push(Index::open(&path)?);
+            kept.push(BackupIndex::open(&path)?);
         }
         for (newer, path) in ours.into_iter().rev().enumerate() {
-            if newer >= keep && whole >= keep {
-                gone.push(path);
+            if newer >= keep && complete >= keep {
+                expired.push(path);
                 continue;
             }
-            let index = Index::open(&path)?;
+            let index = BackupIndex::open(&path)?;
             self.belongs(&index.head)?;
-            let is_whole = is_index_only || self.has_all(&index, &mut there)?;
-            if newer >= keep && !is_whole {
-                gone.push(path);
+            let is_complete = is_index_only || self.has_all_blobs(&index, &mut present)?;
+            if newer >= keep && !is_complete {
+                expired.push(path);
                 continue;
             }
-            whole += usize::from(is_whole);
-            swept.kept += 1;
-            swept.kept_incomplete += u64::from(!is_whole);
+            complete += usize::from(is_complete);
+            stats.kept += 1;
+            stats.kept_incomplete += u64::from(!is_complete);
             kept.push(index);
         }
-        drop(there);
-        for path in gone {
+        drop(present);
+        for path in expired {
             fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
-            swept.indexes += 1;
+            stats.indexes += 1;
         }
         sync_dir(&self.indexes())?;
-        let named: u64 = kept.iter().map(|index| index.extents).sum();
-        let rounds = named.div_ceil(SWEPT_AT_ONCE).clamp(1, 256);
+        let referenced: u64 = kept.iter().map(|index| index.extents).sum();
+        let rounds = referenced.div_ceil(MAX_IDS_IN_MEMORY).clamp(1, 256);
         for round in 0..rounds {
-            let mine = |blob: BlobId| (blob.0 >> 120) as u64 % rounds == round;
+            let in_round = |blob: BlobId| (blob.0 >> 120) as u64 % rounds == round;
             let mut wanted = HashSet::new();
             for index in &kept {
                 index.each_extent(|_, extent| {
-                    if mine(extent.blob_id) {
+                    if in_round(extent.blob_id) {
                         wanted.insert(extent.blob_id);
                     }
                     Ok(())
                 })?;
             }
             self.each_blob(|blob, path, size| {
-                if mine(blob) && !wanted.contains(&blob) {
+                if in_round(blob) && !wanted.contains(&blob) {
                     fs::remove_file(path).with_context(|| format!("cannot remove {}", path.display()))?;
-                    swept.blobs += 1;
-                    swept.bytes += size;
+                    stats.blobs += 1;
+                    stats.bytes += size;
                 }
                 Ok(())
             })?;
         }
-        Ok(swept)
+        Ok(stats)
     }
 
     /// Whether every blob of an index exists with the right size. `present` caches the blobs found, across indexes.
-    fn has_all(&self, index: &Index, there: &mut HashSet<BlobId>) -> anyhow::Result<bool> {
+    fn has_all_blobs(&self, index: &BackupIndex, present: &mut HashSet<BlobId>) -> anyhow::Result<bool> {
         let mut all = true;
         index.each_extent(|_, extent| {
             let blob = extent.blob_id;
-            if !all || there.contains(&blob) {
+            if !all || present.contains(&blob) {
                 return Ok(());
             }
-            all = self.look(blob, extent.size)? == Fetched::Already;
-            if all && (there.len() as u64) < SWEPT_AT_ONCE {
-                there.insert(blob);
+            all = self.look(blob, extent.size)? == BackupBlobStatus::Already;
+            if all && (present.len() as u64) < MAX_IDS_IN_MEMORY {
+                present.insert(blob);
             }
             Ok(())
         })?;
@@ -126,11 +126,11 @@ impl Folder {
         mut visit: impl FnMut(BlobId, &Path, u64) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         for dir in self.blob_dirs()? {
-            let cannot = || format!("cannot read {}", dir.display());
-            for entry in fs::read_dir(&dir).with_context(cannot)? {
-                let entry = entry.with_context(cannot)?;
+            let context = || format!("cannot read {}", dir.display());
+            for entry in fs::read_dir(&dir).with_context(context)? {
+                let entry = entry.with_context(context)?;
                 let Some(blob) = entry.file_name().to_str().and_then(BlobId::parse) else { continue };
-                let metadata = entry.metadata().with_context(cannot)?;
+                let metadata = entry.metadata().with_context(context)?;
                 if metadata.is_file() {
                     visit(blob, &entry.path(), metadata.len())?;
                 }

@@ -1,14 +1,14 @@
-use super::secret::{OperatorArgs, strangers_hint};
+use super::secret::{OperatorArgs, wrong_secret_hint};
 use crate::error::CliError;
 use crate::password::PasswordArgs;
-use crate::session::Session;
-use ringmaster_protocol::accounts::AdminReset;
+use crate::session::CliSession;
+use ringmaster_protocol::accounts::AdminResetRequest;
 
 /// Reset a password and grant the admin role, using the cluster secret
 ///
 /// Use this when no admin can log in. It needs no login, because the cluster secret gives full control of the cluster.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct AdminResetArgs {
     /// An existing account
     username: String,
     #[command(flatten)]
@@ -17,14 +17,16 @@ pub(crate) struct Args {
     password: PasswordArgs,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: AdminResetArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = args.operator.client(session)?;
     let password = args.password.password(true).await?;
-    let account =
-        directory.reset_admin(&AdminReset { username: args.username, password }).await.map_err(strangers_hint)?;
-    let told = |account: &ringmaster_protocol::api::Account| {
+    let account = directory
+        .reset_admin(&AdminResetRequest { username: args.username, password })
+        .await
+        .map_err(wrong_secret_hint)?;
+    let describe = |account: &ringmaster_protocol::api::AccountResponse| {
         format!("{} is now an admin with the new password; log in with: ringmaster login {0}\n", account.username)
     };
-    session.out.answer(&account, told);
+    session.out.result(&account, describe);
     Ok(())
 }

@@ -1,7 +1,7 @@
 use crate::error::CliError;
-use crate::session::Session;
-use crate::table::Table;
-use ringmaster_protocol::accounts::{Audit, AuditQuery};
+use crate::session::CliSession;
+use crate::table::TextTable;
+use ringmaster_protocol::accounts::{AuditEntryList, AuditQuery};
 
 /// Show the audit log, oldest entry first (admins)
 ///
@@ -9,20 +9,20 @@ use ringmaster_protocol::accounts::{Audit, AuditQuery};
 /// user and client address. Each entry contains the hash of the previous one, and the leader logs the newest hash
 /// every hour.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct AuditArgs {
     /// Start at this entry number
     #[arg(long, global = true, value_name = "NUMBER")]
     from: Option<u64>,
     #[command(subcommand)]
-    _list: Option<super::ls::OnlyList>,
+    _list: Option<super::ls::ListOnlyCommand>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: AuditArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let mut query = AuditQuery { from: args.from, limit: Some(1000) };
     loop {
         let page = directory.audit(&query).await?;
-        session.out.answer(&page, describe);
+        session.out.result(&page, describe);
         match page.next {
             Some(next) if !session.out.is_closed() => query.from = Some(next),
             _ => return Ok(()),
@@ -30,8 +30,8 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     }
 }
 
-fn describe(page: &Audit) -> String {
-    let mut table = Table::new(&[true]);
+fn describe(page: &AuditEntryList) -> String {
+    let mut table = TextTable::new(&[true]);
     for entry in &page.entries {
         table.row(vec![
             entry.number.to_string(),

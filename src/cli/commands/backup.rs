@@ -6,17 +6,20 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde::Serialize;
 
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, CliExitCode};
 use crate::lost;
 use crate::output::Output;
-use crate::progress::Progress;
-use crate::session::{LEAVE_TIMEOUT, Session, parse_duration};
-use ringmaster_backup::{Fetched, FileFault, Folder, Index, MissingData, NamedExtent, Swept, extents, file_sha256};
-use ringmaster_client::Directory;
+use crate::progress::ProgressReporter;
+use crate::session::{CLEANUP_TIMEOUT, CliSession, parse_duration};
+use ringmaster_backup::{
+    BackupBlobStatus, BackupExtent, BackupFileFault, BackupFolder, BackupIndex, BackupSweepStats, MissingBackupData,
+    extents, file_sha256,
+};
+use ringmaster_client::DirectoryClient;
 use ringmaster_domain::safe_mode;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::task::spawn_blocking;
-use ringmaster_protocol::admin::Hold;
+use ringmaster_protocol::admin::HoldRequest;
 use ringmaster_protocol::problem::Code;
 
 /// Back up a running cluster to a local directory (admins)
@@ -28,7 +31,7 @@ use ringmaster_protocol::problem::Code;
 /// DIR must be a directory or a symbolic link to one. New entries in it get mode 600 or 700. Existing backup files are
 /// never modified in place, so a copy made with `cp -al` stays intact.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct BackupArgs {
     /// Backup directory; use a separate one for each cluster
     dir: PathBuf,
     /// Back up only the index, without file data, to a separate directory. It is small, so it can be saved often;
@@ -53,16 +56,16 @@ pub(crate) struct Args {
 }
 
 /// Hold durations that a cluster accepts. A hold is renewed after each third of its duration.
-const HOLDS: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
+const HOLD_TTL_RANGE: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
 
 fn parse_hold(text: &str) -> Result<Duration, String> {
     let hold = parse_duration(text)?;
-    let bounded = HOLDS.contains(&hold).then_some(hold);
+    let bounded = HOLD_TTL_RANGE.contains(&hold).then_some(hold);
     bounded.ok_or_else(|| "expected 1s to 1h; the hold is renewed while the backup runs".to_owned())
 }
 
 #[derive(Default, Serialize)]
-struct Report {
+struct BackupReport {
     applied_index: u64,
     sha256: String,
     /// Number of extents. An extent that several files or versions share counts once.
@@ -75,21 +78,25 @@ struct Report {
     /// Number of missing files that lack only written-off data, and so need no `--allow-missing`.
     written_off_files: u64,
     /// The first `MAX_NAMED` missing files, with the reasons.
-    missing: Vec<FileFault>,
-    swept: Option<Swept>,
+    missing: Vec<BackupFileFault>,
+    swept: Option<BackupSweepStats>,
     index_only: bool,
     /// The cluster was in safe mode when the index was taken.
     safe_mode: bool,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
-    let progress = Progress::new(&session.out);
-    progress.beside(back_up_and_prune(args, session, &progress)).await
+pub(super) async fn run(args: BackupArgs, session: &CliSession) -> Result<(), CliError> {
+    let progress = ProgressReporter::new(&session.out);
+    progress.report_during(back_up_and_prune(args, session, &progress)).await
 }
 
-async fn back_up_and_prune(args: Args, session: &Session, progress: &Progress) -> Result<(), CliError> {
+async fn back_up_and_prune(
+    args: BackupArgs,
+    session: &CliSession,
+    progress: &ProgressReporter,
+) -> Result<(), CliError> {
     let directory = session.directory()?;
-    let folder = Arc::new(Folder::create(&args.dir)?);
+    let folder = Arc::new(BackupFolder::create(&args.dir)?);
     let mut report = if args.index_only {
         back_up_index(&directory, &folder, progress).await?
     } else {
@@ -105,24 +112,24 @@ async fn back_up_and_prune(args: Args, session: &Session, progress: &Progress) -
         progress.begin("removing old backups", 0);
         report.swept = Some(blocking(move || folder.sweep(keep as usize)).await?);
     }
-    session.out.done(&report, describe);
+    session.out.success(&report, describe);
     Ok(())
 }
 
 async fn hold_and_back_up(
-    args: &Args,
-    session: &Session,
-    directory: Directory,
-    folder: &Arc<Folder>,
-    progress: &Progress,
-) -> Result<Report, CliError> {
+    args: &BackupArgs,
+    session: &CliSession,
+    directory: DirectoryClient,
+    folder: &Arc<BackupFolder>,
+    progress: &ProgressReporter,
+) -> Result<BackupReport, CliError> {
     let hold_id = format!("{:032x}", SharedClock::system().random_u128());
-    let hold = Hold { hold_id, ttl_ms: u64::try_from(args.hold.as_millis()).unwrap_or(u64::MAX), renew: false };
-    session.on_interrupt(release(directory.clone(), hold.clone(), LEAVE_TIMEOUT));
+    let hold = HoldRequest { hold_id, ttl_ms: u64::try_from(args.hold.as_millis()).unwrap_or(u64::MAX), renew: false };
+    session.on_interrupt(release(directory.clone(), hold.clone(), CLEANUP_TIMEOUT));
     directory.hold(&hold).await?;
     let report = tokio::select! {
         report = back_up(args, &directory, folder, progress) => report,
-        error = keep(&directory, &hold, args.hold) => Err(error),
+        error = renew_hold(&directory, &hold, args.hold) => Err(error),
     };
     // Stop trying to release the hold once it has expired anyway.
     release(directory, hold, args.hold).await;
@@ -131,16 +138,16 @@ async fn hold_and_back_up(
 
 /// Fetches the index into the folder's temporary file, and starts the report of its backup.
 async fn fetch_index(
-    directory: &Directory,
-    folder: &Arc<Folder>,
+    directory: &DirectoryClient,
+    folder: &Arc<BackupFolder>,
     index_only: bool,
-    progress: &Progress,
-) -> Result<(Index, Report), CliError> {
+    progress: &ProgressReporter,
+) -> Result<(BackupIndex, BackupReport), CliError> {
     let (temporary, folder) = (folder.temporary_index(), folder.clone());
     progress.begin("downloading the index", 0);
     directory.backup_index(&temporary).await?;
     blocking(move || {
-        let index = Index::open(&temporary)?;
+        let index = BackupIndex::open(&temporary)?;
         if index_only {
             folder.claim_index_only(&index.head)?;
         } else {
@@ -149,13 +156,17 @@ async fn fetch_index(
         let (applied_index, sha256) = (index.head.applied_index, index.sha256.to_string());
         folder.check_order(applied_index)?;
         let safe_mode = !safe_mode::causes(&index)?.is_empty();
-        Ok((index, Report { applied_index, sha256, index_only, safe_mode, ..Report::default() }))
+        Ok((index, BackupReport { applied_index, sha256, index_only, safe_mode, ..BackupReport::default() }))
     })
     .await
 }
 
 /// Backs up only the index. No hold is needed, because no file data is read.
-async fn back_up_index(directory: &Directory, folder: &Arc<Folder>, progress: &Progress) -> Result<Report, CliError> {
+async fn back_up_index(
+    directory: &DirectoryClient,
+    folder: &Arc<BackupFolder>,
+    progress: &ProgressReporter,
+) -> Result<BackupReport, CliError> {
     let (index, report) = fetch_index(directory, folder, true, progress).await?;
     let folder = folder.clone();
     blocking(move || folder.land_index(index.path(), index.head.applied_index)).await?;
@@ -163,8 +174,8 @@ async fn back_up_index(directory: &Directory, folder: &Arc<Folder>, progress: &P
 }
 
 /// Releases the hold, so that the cluster resumes erasing deleted data.
-async fn release(directory: Directory, hold: Hold, within: Duration) {
-    let failed = match tokio::time::timeout(within, directory.release(&hold.hold_id)).await {
+async fn release(directory: DirectoryClient, hold: HoldRequest, timeout: Duration) {
+    let failed = match tokio::time::timeout(timeout, directory.release(&hold.hold_id)).await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
         Err(_) => "the request timed out".to_owned(),
@@ -174,58 +185,58 @@ async fn release(directory: Directory, hold: Hold, within: Duration) {
 }
 
 async fn back_up(
-    args: &Args,
-    directory: &Directory,
-    folder: &Arc<Folder>,
-    progress: &Progress,
-) -> Result<Report, CliError> {
+    args: &BackupArgs,
+    directory: &DirectoryClient,
+    folder: &Arc<BackupFolder>,
+    progress: &ProgressReporter,
+) -> Result<BackupReport, CliError> {
     let (index, mut report) = fetch_index(directory, folder, false, progress).await?;
     let (temporary, index) = (folder.temporary_index(), Arc::new(index));
-    let (applied_index, wanted) = (index.head.applied_index, index.extents);
-    let seen = progress.begin("backing up", wanted);
+    let (applied_index, expected) = (index.head.applied_index, index.extents);
+    let counters = progress.begin("backing up", expected);
 
     let parallel = args.parallel as usize;
     let named = stream::unfold(extents(index.clone(), parallel), |mut named| async {
         named.recv().await.map(|extent| (extent, named))
     });
     // After one wait for unavailable file servers has timed out, later downloads do not wait.
-    let patient = &AtomicBool::new(true);
-    let mut lost = MissingData::default();
+    let wait_for_servers = &AtomicBool::new(true);
+    let mut lost = MissingBackupData::default();
     let mut fetching = named
         .map(|file| async move {
             let file = file?;
-            let came = fetch(directory, folder, &file, args.check, patient).await?;
-            Ok::<_, CliError>((file, came))
+            let outcome = fetch(directory, folder, &file, args.check, wait_for_servers).await?;
+            Ok::<_, CliError>((file, outcome))
         })
         .buffer_unordered(parallel)
         .boxed();
-    while let Some((file, came)) = fetching.try_next().await? {
+    while let Some((file, outcome)) = fetching.try_next().await? {
         let size = file.extent.size;
         report.extents += 1;
         report.bytes += size;
-        seen.files.fetch_add(1, Ordering::Relaxed);
-        seen.bytes.fetch_add(size, Ordering::Relaxed);
-        match came {
-            Came::Already => {}
-            Came::Fetched => {
+        counters.files.fetch_add(1, Ordering::Relaxed);
+        counters.bytes.fetch_add(size, Ordering::Relaxed);
+        match outcome {
+            ExtentFetchOutcome::AlreadyPresent => {}
+            ExtentFetchOutcome::Fetched => {
                 report.fetched += 1;
                 report.fetched_bytes += size;
             }
-            Came::Missing(why) => {
-                lost.unexpected.insert(file.content_id, why);
+            ExtentFetchOutcome::Missing(reason) => {
+                lost.unexpected.insert(file.content_id, reason);
             }
-            Came::WrittenOff => {
+            ExtentFetchOutcome::WrittenOff => {
                 lost.written_off.insert(file.content_id);
             }
         }
     }
     drop(fetching);
-    let naming = index.clone();
+    let shared_index = index.clone();
     (report.missing, report.missing_files, report.written_off_files) =
-        blocking(move || lost.name_files(&naming)).await?;
-    if report.extents != wanted {
+        blocking(move || lost.list_files(&shared_index)).await?;
+    if report.extents != expected {
         let walked = report.extents;
-        return Err(CliError::refused(format!("the index lists {wanted} extents, but {walked} were processed"))
+        return Err(CliError::refused(format!("the index lists {expected} extents, but {walked} were processed"))
             .hint("this is a bug: please report it; existing backups were not changed"));
     }
     let missing = report.missing_files;
@@ -246,8 +257,8 @@ async fn back_up(
     Ok(report)
 }
 
-enum Came {
-    Already,
+enum ExtentFetchOutcome {
+    AlreadyPresent,
     Fetched,
     /// No copy is readable. Holds the reason.
     Missing(String),
@@ -255,41 +266,41 @@ enum Came {
 }
 
 async fn fetch(
-    directory: &Directory,
-    folder: &Arc<Folder>,
-    file: &NamedExtent,
+    directory: &DirectoryClient,
+    folder: &Arc<BackupFolder>,
+    file: &BackupExtent,
     check: bool,
-    patient: &AtomicBool,
-) -> Result<Came, CliError> {
+    wait_for_servers: &AtomicBool,
+) -> Result<ExtentFetchOutcome, CliError> {
     let extent = &file.extent;
     let (blob, size) = (extent.blob_id, extent.size);
-    let wanted = (size, extent.sha256);
-    if folder.look(blob, size)? == Fetched::Already {
+    let expected = (size, extent.sha256);
+    if folder.look(blob, size)? == BackupBlobStatus::Already {
         let path = folder.blob_path(blob);
         if !check {
-            return Ok(Came::Already);
+            return Ok(ExtentFetchOutcome::AlreadyPresent);
         }
         let shown = path.display().to_string();
         let found = blocking(move || Ok(file_sha256(&path)?)).await?;
-        if found == wanted {
-            return Ok(Came::Already);
+        if found == expected {
+            return Ok(ExtentFetchOutcome::AlreadyPresent);
         }
         Output::note(format_args!("note: {shown} is damaged; downloading it again"));
     }
     if extent.lost && size > 0 {
-        return Ok(Came::WrittenOff);
+        return Ok(ExtentFetchOutcome::WrittenOff);
     }
     let temporary = folder.temporary_blob(blob);
     // One file that is lost must not keep all the others out of the backup.
-    let lost = match directory.backup_blob(blob, size, &temporary, patient.load(Ordering::Relaxed)).await {
-        Ok(came) if came == wanted => None,
-        Ok(came) => Some(format!(
+    let lost = match directory.backup_blob(blob, size, &temporary, wait_for_servers.load(Ordering::Relaxed)).await {
+        Ok(received) if received == expected => None,
+        Ok(received) => Some(format!(
             "checksum mismatch: expected {size} bytes with SHA-256 {}, received {} bytes with {}. Check the \
              file servers with: ringmaster ring scrub",
-            wanted.1, came.0, came.1
+            expected.1, received.0, received.1
         )),
         Err(error) if error.code() == Some(Code::NoReplicaAvailable) => {
-            patient.store(false, Ordering::Relaxed);
+            wait_for_servers.store(false, Ordering::Relaxed);
             Some(error.to_string())
         }
         Err(error) if error.code() == Some(Code::DataCorrupt) => Some(error.to_string()),
@@ -299,24 +310,24 @@ async fn fetch(
                 .hint("run the same command again to resume the backup"));
         }
     };
-    if let Some(why) = lost {
+    if let Some(reason) = lost {
         // A failure is harmless: the next backup removes temporary files.
         let _ = tokio::fs::remove_file(&temporary).await;
-        return Ok(Came::Missing(why));
+        return Ok(ExtentFetchOutcome::Missing(reason));
     }
     let folder = folder.clone();
     blocking(move || folder.land_blob(&temporary, blob)).await?;
-    Ok(Came::Fetched)
+    Ok(ExtentFetchOutcome::Fetched)
 }
 
 /// Renews the hold periodically. Returns only when the hold has expired or a renewal is refused.
-async fn keep(directory: &Directory, hold: &Hold, ttl: Duration) -> CliError {
-    let renewal = Hold { renew: true, ..hold.clone() };
+async fn renew_hold(directory: &DirectoryClient, hold: &HoldRequest, ttl: Duration) -> CliError {
+    let renewal = HoldRequest { renew: true, ..hold.clone() };
     loop {
         tokio::time::sleep(ttl / 3).await;
         match directory.hold(&renewal).await.map_err(CliError::from) {
             Ok(()) => {}
-            Err(error) if error.exit >= Exit::Unavailable => Output::note(format_args!("note: {error}")),
+            Err(error) if error.exit >= CliExitCode::Unavailable => Output::note(format_args!("note: {error}")),
             Err(error) => return error,
         }
     }
@@ -331,7 +342,7 @@ pub(super) async fn blocking<T: Send + 'static>(
     }
 }
 
-fn describe(report: &Report) -> String {
+fn describe(report: &BackupReport) -> String {
     let mut text = format!("log entry: {}\nindex:     {}\n", report.applied_index, report.sha256);
     if report.index_only {
         text.push_str("data:      none, because this backup is index-only\n");

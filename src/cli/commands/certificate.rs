@@ -4,11 +4,11 @@ use serde::Serialize;
 
 use super::secret::{self, SecretArgs};
 use crate::error::CliError;
-use crate::session::Session;
+use crate::session::CliSession;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::signature::SigningKey;
-use ringmaster_trust::{CertificateAuthority, Identity, Issued, UsersCa, pem};
+use ringmaster_trust::{CertificateAuthority, IssuedCertificate, MemberIdentity, UsersCa, pem};
 
 /// Issue a TLS certificate for a node, the lock service or an operator
 ///
@@ -17,10 +17,10 @@ use ringmaster_trust::{CertificateAuthority, Identity, Issued, UsersCa, pem};
 /// same for all nodes. The other certificates are valid for 30 days. To renew one, issue it again into a new
 /// directory.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct CertificateArgs {
     /// Who will use the certificate
     #[arg(long, value_enum)]
-    role: Role,
+    role: CertificateRole,
     /// Host name or IP address that clients use for the node; can be repeated
     #[arg(long = "host", value_name = "NAME", required_if_eq("role", "node"))]
     hosts: Vec<String>,
@@ -32,66 +32,66 @@ pub(crate) struct Args {
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Role {
+enum CertificateRole {
     Node,
     LockService,
     Operator,
 }
 
 #[derive(Serialize)]
-struct Report {
+struct CertificateReport {
     folder: PathBuf,
     name: String,
 }
 
-pub(super) fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) fn run(args: CertificateArgs, session: &CliSession) -> Result<(), CliError> {
     let ring = args.secret.read()?.ok_or_else(|| CliError::usage("give --config or --secret-file"))?;
     let secret = ring.first();
-    let made = match args.role {
-        Role::Node => of_node(secret, &args.hosts)?,
-        Role::LockService => of_member(secret, Identity::LockService)?,
-        Role::Operator => of_member(secret, Identity::Operator)?,
+    let bundle = match args.role {
+        CertificateRole::Node => issue_for_node(secret, &args.hosts)?,
+        CertificateRole::LockService => issue_for_member(secret, MemberIdentity::LockService)?,
+        CertificateRole::Operator => issue_for_member(secret, MemberIdentity::Operator)?,
     };
     std::fs::create_dir_all(&args.out)
         .map_err(|error| CliError::local(format!("cannot create {}", args.out.display()), &error))?;
     for (name, text) in
-        [("key.pem", made.key), ("certificate.pem", made.certificate), ("authority.pem", made.authority)]
+        [("key.pem", bundle.key), ("certificate.pem", bundle.certificate), ("authority.pem", bundle.authority)]
     {
         secret::write(&args.out.join(name), text.as_bytes())?;
     }
-    let report = Report { folder: args.out, name: made.name };
-    session
-        .out
-        .done(&report, |report| format!("{}: issued a certificate for {}\n", report.folder.display(), made.whose));
+    let report = CertificateReport { folder: args.out, name: bundle.name };
+    session.out.success(&report, |report| {
+        format!("{}: issued a certificate for {}\n", report.folder.display(), bundle.holder)
+    });
     Ok(())
 }
 
 /// A key, its certificate and the CA certificate, in PEM format.
-struct Made {
+struct PemBundle {
     key: String,
     certificate: String,
     authority: String,
     /// The host names or the member identity in the certificate.
     name: String,
-    whose: String,
+    holder: String,
 }
 
-fn of_node(secret: &ClusterSecret, hosts: &[String]) -> Result<Made, CliError> {
+fn issue_for_node(secret: &ClusterSecret, hosts: &[String]) -> Result<PemBundle, CliError> {
     let authority = UsersCa::new(secret)?;
-    let Issued { certificate, key } = authority.issue(hosts, SharedClock::system().wall_ms())?;
+    let IssuedCertificate { certificate, key } = authority.issue(hosts, SharedClock::system().wall_ms())?;
     let name = hosts.join(", ");
-    Ok(Made { key, certificate, authority: authority.certificate(), whose: name.clone(), name })
+    Ok(PemBundle { key, certificate, authority: authority.certificate(), holder: name.clone(), name })
 }
 
-fn of_member(secret: &ClusterSecret, identity: Identity) -> Result<Made, CliError> {
+fn issue_for_member(secret: &ClusterSecret, identity: MemberIdentity) -> Result<PemBundle, CliError> {
     let (authority, clock) = (CertificateAuthority::new(secret)?, SharedClock::system());
     let seed = clock.random();
     let certificate = authority.issue(identity, SigningKey::from_seed(&seed).public(), clock.wall_ms())?;
-    Ok(Made {
+    Ok(PemBundle {
         key: pem::key(&seed),
         certificate: pem::certificate(&certificate),
         authority: pem::certificate(&authority.certificate()),
         name: identity.to_string(),
-        whose: identity.describe().to_string(),
+        holder: identity.describe().to_string(),
     })
 }

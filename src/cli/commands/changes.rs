@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use crate::error::{CliError, Exit};
-use crate::remote::Remote;
-use crate::session::Session;
-use ringmaster_protocol::api::Kind;
-use ringmaster_protocol::changes::{CURSOR_EXPIRED, Change, ChangeType, Changes};
-use ringmaster_protocol::shown::shown;
+use crate::error::{CliError, CliExitCode};
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use ringmaster_protocol::api::EntryKindName;
+use ringmaster_protocol::changes::{CURSOR_EXPIRED, ChangeInfo, ChangeType, ChangesResponse};
+use ringmaster_protocol::escape::escape_name;
 
 /// The length of one long poll: half the idle timeout that proxies commonly have.
-const WAIT: Duration = Duration::from_secs(30);
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Show the changes of a file or a directory tree
 ///
@@ -18,10 +18,10 @@ const WAIT: Duration = Duration::from_secs(30);
 /// Each batch ends with the cursor that continues after it; with --json, a batch is one line. Moving or deleting a
 /// directory is one change.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct ChangesArgs {
     /// File or directory to watch
     #[arg(value_name = "PATH")]
-    remote: Remote,
+    remote: RemoteArg,
     /// Keep printing changes as they happen, until Ctrl-C
     #[arg(short, long)]
     follow: bool,
@@ -30,11 +30,11 @@ pub(crate) struct Args {
     cursor: Option<String>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: ChangesArgs, session: &CliSession) -> Result<(), CliError> {
     let (directory, name) = (session.directory()?, args.remote.name());
-    session.hear_interrupts(args.follow);
+    session.set_handles_interrupts(args.follow);
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-    let wait = if args.follow { WAIT } else { Duration::ZERO };
+    let wait = if args.follow { POLL_TIMEOUT } else { Duration::ZERO };
     let mut cursor = args.cursor;
     while !session.out.is_closed() {
         let page = tokio::select! {
@@ -43,7 +43,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         };
         let page = page.map_err(CliError::from).and_then(|page| page.ok_or_else(expired));
         let page = page.map_err(|error| match (error.about(&args.remote), &cursor) {
-            (error, Some(cursor)) if error.exit == Exit::Unavailable => {
+            (error, Some(cursor)) if error.exit == CliExitCode::Unavailable => {
                 error.hint(format!("to continue, use --cursor {cursor}"))
             }
             (error, _) => error,
@@ -51,7 +51,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         let is_last = !args.follow && !page.more;
         // A program needs every cursor, because the last one that it has saved expires.
         if is_last || cursor.is_none() || !page.changes.is_empty() || session.out.json {
-            session.out.answer(&page, describe);
+            session.out.result(&page, describe);
         }
         if is_last {
             break;
@@ -67,11 +67,11 @@ fn expired() -> CliError {
         .hint("run the command without --cursor to get a new one, then list the files again")
 }
 
-fn describe(page: &Changes) -> String {
+fn describe(page: &ChangesResponse) -> String {
     page.changes.iter().map(line).chain([format!("cursor: {}\n", page.cursor)]).collect()
 }
 
-fn line(change: &Change) -> String {
+fn line(change: &ChangeInfo) -> String {
     let verb = match change.change {
         ChangeType::Created => "created",
         ChangeType::Updated => "updated",
@@ -80,7 +80,7 @@ fn line(change: &Change) -> String {
         ChangeType::Attributes => "attributes",
         ChangeType::Grants => "grants",
     };
-    let slash = if change.kind == Kind::Directory && change.path != "/" { "/" } else { "" };
-    let from = change.from.as_ref().map(|from| format!("{}{slash} -> ", shown(from))).unwrap_or_default();
-    format!("{}  {verb:10}  {from}{}{slash}\n", change.at, shown(&change.path))
+    let slash = if change.kind == EntryKindName::Directory && change.path != "/" { "/" } else { "" };
+    let from = change.from.as_ref().map(|from| format!("{}{slash} -> ", escape_name(from))).unwrap_or_default();
+    format!("{}  {verb:10}  {from}{}{slash}\n", change.at, escape_name(&change.path))
 }

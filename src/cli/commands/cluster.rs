@@ -1,24 +1,26 @@
 use std::time::{Duration, Instant};
 
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, CliExitCode};
 use crate::output::Output;
-use crate::session::Session;
-use crate::table::{Table, human_size, or_dash};
+use crate::session::CliSession;
+use crate::table::{TextTable, human_size, or_dash};
 use ringmaster_client::ClientError;
-use ringmaster_protocol::admin::{AddMember, MemberProgress, MemberStage, RemoveMember, ReplicaCheck, SetAddress};
-use ringmaster_protocol::api::{Cluster, NodeInfo, NodeRole, NodeRoom, SecretChange};
+use ringmaster_protocol::admin::{
+    AddMemberRequest, MemberProgress, MemberStage, RemoveMemberRequest, ReplicaCheckResponse, SetAddressRequest,
+};
+use ringmaster_protocol::api::{ClusterResponse, NodeInfo, NodeRole, NodeSpaceLevel, SecretRotationInfo};
 
 /// The same threshold at which a node logs a clock warning.
-const WRONG_CLOCK_MS: u64 = ringmaster_platform::clock::WRONG_MS;
+const MAX_CLOCK_SKEW_MS: u64 = ringmaster_platform::clock::CLOCK_SKEW_WARNING_MS;
 
 /// Interval between polls of a long-running change.
-const PAUSE: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// A node that has just started counts as unreachable until the others have contacted it, which they try once per
 /// second.
-const RETURN: Duration = Duration::from_secs(4);
+const RECONNECT_GRACE: Duration = Duration::from_secs(4);
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum ClusterCommand {
     /// Show the directory nodes and the leader
     ///
     /// Exits with 3 if the responding node knows no leader.
@@ -26,8 +28,8 @@ pub(crate) enum Command {
     Status,
     /// Add a directory node and wait until it has joined
     ///
-    /// Start the node first, with an id that this cluster has never used, an empty data_dir, join = true under `[cluster]`,
-    /// and the existing members listed. If this command is interrupted, run it again.
+    /// Start the node first, with an id that this cluster has never used, an empty data_dir, join = true under
+    /// `[cluster]`, and the existing members listed. If this command is interrupted, run it again.
     #[command(visible_alias = "create")]
     Add {
         /// The id of the new node
@@ -53,8 +55,8 @@ pub(crate) enum Command {
     /// Change the recorded address of a directory node
     ///
     /// This is rarely needed: a node that restarts with a new address in its configuration (node.advertise,
-    /// node.peer_advertise and its [[cluster.members]] block) reports it to the cluster. If all nodes have moved at once,
-    /// list all new addresses under [[cluster.members]] on every node before starting them.
+    /// node.peer_advertise and its [[cluster.members]] block) reports it to the cluster. If all nodes have moved at
+    /// once, list all new addresses under [[cluster.members]] on every node before starting them.
     SetAddress {
         /// The id of the node
         node: u64,
@@ -75,58 +77,59 @@ pub(crate) enum Command {
     /// Every node hashes its state at the same log entry while it keeps serving, at up to 32 MiB/s. The command waits
     /// for the results, and fails unless all nodes agree. The cluster also runs this check once a day.
     Check,
-    Recover(super::recover::Args),
+    Recover(super::recover::RecoverArgs),
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: ClusterCommand, session: &CliSession) -> Result<(), CliError> {
     // Recovery works offline, without a login.
-    if let Command::Recover(args) = command {
+    if let ClusterCommand::Recover(args) = command {
         return super::recover::run(args, session).await;
     }
     let directory = session.directory()?;
     let done = match command {
-        Command::Status => {
+        ClusterCommand::Status => {
             let cluster = directory.cluster().await?;
             // A node of an earlier release has no such route.
             let health = if session.out.json { None } else { directory.health().await.ok() };
             let health = health.as_ref().map(super::health::describe).unwrap_or_default();
-            session.out.answer(&cluster, |cluster| describe(cluster) + &health);
+            session.out.result(&cluster, |cluster| describe(cluster) + &health);
             return cluster.leader_id.map(drop).ok_or_else(|| {
                 CliError::unavailable("the cluster has no leader")
                     .hint("start the directory nodes that are down; `ringmaster doctor` looks for the cause")
             });
         }
-        Command::Check => {
+        ClusterCommand::Check => {
             let mut check = directory.start_replica_check().await?;
             let started = Instant::now();
-            while !check.done || (started.elapsed() < RETURN && check.nodes.iter().any(|node| !node.reachable)) {
-                tokio::time::sleep(PAUSE).await;
+            while !check.done || (started.elapsed() < RECONNECT_GRACE && check.nodes.iter().any(|node| !node.reachable))
+            {
+                tokio::time::sleep(POLL_INTERVAL).await;
                 check = directory.replica_check().await?;
             }
-            session.out.answer(&check, describe_check);
-            return judge_check(&check);
+            session.out.result(&check, describe_check);
+            return check_result(&check);
         }
-        Command::Add { node, url, peer } => {
-            let member = AddMember { node_id: node, url, peer };
-            follow(session, node, async || directory.add_member(&member).await).await?
+        ClusterCommand::Add { node, url, peer } => {
+            let member = AddMemberRequest { node_id: node, url, peer };
+            poll_until_done(session, node, async || directory.add_member(&member).await).await?
         }
-        Command::SetAddress { node, url, peer } => {
-            let member = SetAddress { node_id: node, url, peer };
-            follow(session, node, async || directory.set_address(&member).await).await?
+        ClusterCommand::SetAddress { node, url, peer } => {
+            let member = SetAddressRequest { node_id: node, url, peer };
+            poll_until_done(session, node, async || directory.set_address(&member).await).await?
         }
-        Command::Remove { node, force } => {
-            let member = RemoveMember { node_id: node, force };
-            follow(session, node, async || directory.remove_member(&member).await).await?
+        ClusterCommand::Remove { node, force } => {
+            let member = RemoveMemberRequest { node_id: node, force };
+            poll_until_done(session, node, async || directory.remove_member(&member).await).await?
         }
-        Command::Transfer { node } => directory.transfer(node).await?,
-        Command::Recover(_) => unreachable!("handled above"),
+        ClusterCommand::Transfer { node } => directory.transfer(node).await?,
+        ClusterCommand::Recover(_) => unreachable!("handled above"),
     };
-    session.out.done(&done, |done| sentence(done) + "\n");
+    session.out.success(&done, |done| describe_progress(done) + "\n");
     Ok(())
 }
 
-fn describe_check(check: &ReplicaCheck) -> String {
-    let mut table = Table::with_titles(&[true, true], &["NODE", "ROWS", "SHA-256"]);
+fn describe_check(check: &ReplicaCheckResponse) -> String {
+    let mut table = TextTable::with_titles(&[true, true], &["NODE", "ROWS", "SHA-256"]);
     for node in &check.nodes {
         let result = match (&node.digest, node.damaged) {
             (Some(digest), false) => digest.clone(),
@@ -140,7 +143,7 @@ fn describe_check(check: &ReplicaCheck) -> String {
     format!("full check at log entry {}{verdict}\n{}", or_dash(check.index), table.render())
 }
 
-fn judge_check(check: &ReplicaCheck) -> Result<(), CliError> {
+fn check_result(check: &ReplicaCheckResponse) -> Result<(), CliError> {
     let digests: std::collections::BTreeSet<_> = check.nodes.iter().filter_map(|node| node.digest.as_ref()).collect();
     if check.agree {
         Ok(())
@@ -156,16 +159,16 @@ fn judge_check(check: &ReplicaCheck) -> Result<(), CliError> {
 }
 
 /// Repeats the request until the change is done, and prints each new progress message.
-async fn follow(
-    session: &Session,
+async fn poll_until_done(
+    session: &CliSession,
     node: u64,
-    ask: impl AsyncFn() -> Result<MemberProgress, ClientError>,
+    request: impl AsyncFn() -> Result<MemberProgress, ClientError>,
 ) -> Result<MemberProgress, CliError> {
-    let mut said = String::new();
+    let mut last_message = String::new();
     loop {
-        let progress = ask().await.map_err(|error| {
+        let progress = request().await.map_err(|error| {
             let error = CliError::from(error);
-            if error.exit == Exit::Unavailable {
+            if error.exit == CliExitCode::Unavailable {
                 error.hint("the change may have continued: check `ringmaster cluster status`, then run this again")
             } else {
                 error.about(format!("node {node}"))
@@ -174,16 +177,16 @@ async fn follow(
         if progress.done {
             return Ok(progress);
         }
-        let now = sentence(&progress);
-        if now != said && !session.out.json {
-            Output::note(&now);
-            said = now;
+        let message = describe_progress(&progress);
+        if message != last_message && !session.out.json {
+            Output::note(&message);
+            last_message = message;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-pub(super) fn sentence(progress: &MemberProgress) -> String {
+pub(super) fn describe_progress(progress: &MemberProgress) -> String {
     let node = progress.node_id;
     match progress.stage {
         MemberStage::Greeting => format!("verifying the identity of node {node}"),
@@ -206,9 +209,9 @@ pub(super) fn sentence(progress: &MemberProgress) -> String {
     }
 }
 
-fn describe(cluster: &Cluster) -> String {
+fn describe(cluster: &ClusterResponse) -> String {
     let leader = cluster.leader_id.map_or_else(|| "no leader".to_owned(), |id| format!("node {id} is the leader"));
-    let mut table = Table::with_titles(
+    let mut table = TextTable::with_titles(
         &[true, false, false, true, true, true, true, true, true],
         &[
             "NODE",
@@ -246,12 +249,12 @@ fn describe(cluster: &Cluster) -> String {
             node.peer.clone(),
         ]);
     }
-    let troubles: String = cluster
+    let errors: String = cluster
         .nodes
         .iter()
         .filter_map(|node| Some(format!("\nnode {}: {}", node.node_id, node.trouble.as_ref()?)))
         .collect();
-    let wrong: String = cluster.nodes.iter().filter_map(wrong_clock).collect();
+    let skew: String = cluster.nodes.iter().filter_map(describe_clock_skew).collect();
     let full = if cluster.directory_full {
         "\nthe disks of most nodes are nearly full: only deletions are accepted until space is freed"
     } else {
@@ -259,7 +262,7 @@ fn describe(cluster: &Cluster) -> String {
     };
     let secret = cluster.secret_change.as_ref().map(secret_change).unwrap_or_default();
     format!(
-        "cluster {} ({}), term {}, schema {}, {leader}; reported by node {}{full}{troubles}{wrong}{secret}\n{}",
+        "cluster {} ({}), term {}, schema {}, {leader}; reported by node {}{full}{errors}{skew}{secret}\n{}",
         cluster.name,
         cluster.cluster_id,
         cluster.term,
@@ -269,27 +272,28 @@ fn describe(cluster: &Cluster) -> String {
     )
 }
 
-fn secret_change(change: &SecretChange) -> String {
-    let who = if change.under_way { "" } else { " manually" };
-    let mut text = format!("\nthe cluster secret is being rotated{who}: this node trusts {}", change.keys.join(", "));
-    for what in &change.waits_for {
-        text.push_str(&format!("\n  waiting for {what}"));
+fn secret_change(change: &SecretRotationInfo) -> String {
+    let manner = if change.under_way { "" } else { " manually" };
+    let mut text =
+        format!("\nthe cluster secret is being rotated{manner}: this node trusts {}", change.keys.join(", "));
+    for condition in &change.waits_for {
+        text.push_str(&format!("\n  waiting for {condition}"));
     }
     text
 }
 
 /// Warns if the node's clock skew exceeds the drift of several weeks without NTP.
-fn wrong_clock(node: &NodeInfo) -> Option<String> {
-    let off = node.clock_off_ms.filter(|off| off.unsigned_abs() > WRONG_CLOCK_MS)?;
-    let (seconds, way) = (off.unsigned_abs() / 1000, if off > 0 { "ahead" } else { "behind" });
-    Some(format!("\nthe clock of node {} is {seconds} s {way}: synchronize it with NTP", node.node_id))
+fn describe_clock_skew(node: &NodeInfo) -> Option<String> {
+    let offset = node.clock_off_ms.filter(|offset| offset.unsigned_abs() > MAX_CLOCK_SKEW_MS)?;
+    let (seconds, direction) = (offset.unsigned_abs() / 1000, if offset > 0 { "ahead" } else { "behind" });
+    Some(format!("\nthe clock of node {} is {seconds} s {direction}: synchronize it with NTP", node.node_id))
 }
 
-pub(super) fn disk(free: u64, room: NodeRoom) -> String {
-    match room {
-        NodeRoom::Ample => human_size(free),
-        NodeRoom::Low => format!("{} (low)", human_size(free)),
-        NodeRoom::Full => format!("{} (full)", human_size(free)),
+pub(super) fn disk(free: u64, level: NodeSpaceLevel) -> String {
+    match level {
+        NodeSpaceLevel::Ample => human_size(free),
+        NodeSpaceLevel::Low => format!("{} (low)", human_size(free)),
+        NodeSpaceLevel::Full => format!("{} (full)", human_size(free)),
     }
 }
 

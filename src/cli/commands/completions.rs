@@ -2,7 +2,7 @@ use clap::CommandFactory as _;
 use clap_complete::Shell;
 
 use crate::Cli;
-use crate::session::Session;
+use crate::session::CliSession;
 
 /// Generate shell completions
 ///
@@ -10,12 +10,12 @@ use crate::session::Session;
 /// output as `_ringmaster` in a directory of `fpath`. For fish, save it as
 /// `~/.config/fish/completions/ringmaster.fish`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct CompletionsArgs {
     /// Shell to generate completions for
     shell: Shell,
 }
 
-pub(super) fn run(args: &Args, session: &Session) {
+pub(super) fn run(args: &CompletionsArgs, session: &CliSession) {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "ringmaster", &mut script);
     session.out.line(String::from_utf8_lossy(&script).trim_end());

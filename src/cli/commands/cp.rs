@@ -3,16 +3,16 @@ use std::pin::Pin;
 
 use futures_util::stream::{self, Stream, StreamExt};
 
-use super::Tally;
-use super::mv::operands::{Operands, Target, blame, stat_of};
+use super::ErrorTally;
+use super::mv::operands::{MoveDestination, MoveOperands, add_path_context, stat_of};
 use crate::error::CliError;
-use crate::remote::{Place, Remote};
-use crate::session::Session;
-use ringmaster_client::{ClientError, Directory};
-use ringmaster_protocol::api::{FileName, Kind, Mkdir, PermissionName, Stat};
+use crate::remote::{RemoteArg, RemotePath};
+use crate::session::CliSession;
+use ringmaster_client::{ClientError, DirectoryClient};
+use ringmaster_protocol::api::{EntryInfo, EntryKindName, FileSelector, MkdirRequest, PermissionName};
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::properties::SetProperties;
-use ringmaster_protocol::versions::Copy;
+use ringmaster_protocol::properties::SetPropertiesRequest;
+use ringmaster_protocol::versions::CopyFileRequest;
 
 /// How many files of a tree are copied at once.
 const PARALLEL: usize = 4;
@@ -24,39 +24,39 @@ const PARALLEL: usize = 4;
 /// overwritten.
 #[derive(Debug, clap::Args)]
 #[command(override_usage = "ringmaster cp [OPTIONS] <FROM>... <TO>")]
-pub(crate) struct Args {
+pub(crate) struct CpArgs {
     #[command(flatten)]
-    operands: Operands,
+    operands: MoveOperands,
     /// Copy directories and their contents
     #[arg(short, long)]
     recursive: bool,
 }
 
 /// A source file and the destination of its copy.
-struct Item {
+struct FileCopyItem {
     file_id: u64,
-    shown: Place,
-    to: Place,
+    from: RemotePath,
+    to: RemotePath,
 }
 
-type Children = Pin<Box<dyn Stream<Item = Result<Stat, ClientError>> + Send>>;
+type CopyEntryStream = Pin<Box<dyn Stream<Item = Result<EntryInfo, ClientError>> + Send>>;
 
 /// A directory that is being walked, and the destination of its entries.
-struct Level {
-    children: Children,
-    shown: Place,
-    to: Place,
+struct CopyWalkLevel {
+    children: CopyEntryStream,
+    from: RemotePath,
+    to: RemotePath,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: CpArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let (sources, target) = args.operands.resolve(&directory).await?;
-    let mut tally = Tally::default();
+    let mut tally = ErrorTally::default();
     for source in &sources {
         match copy_source(session, &directory, (source, &target), args.recursive, &mut tally).await {
             Ok(ControlFlow::Continue(())) => {}
             Err(error) if sources.len() == 1 => return Err(error),
-            Err(error) if tally.goes_on_after(&session.out, &error) => {}
+            Err(error) if tally.continues_after(&session.out, &error) => {}
             Ok(ControlFlow::Break(())) | Err(_) => break,
         }
     }
@@ -65,18 +65,18 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 
 /// Copies one argument. Errors below a directory go to `tally`, and break if the cluster is unavailable.
 async fn copy_source(
-    session: &Session,
-    directory: &Directory,
-    (remote, target): (&Remote, &Target),
+    session: &CliSession,
+    directory: &DirectoryClient,
+    (remote, target): (&RemoteArg, &MoveDestination),
     recursive: bool,
-    tally: &mut Tally,
+    tally: &mut ErrorTally,
 ) -> Result<ControlFlow<()>, CliError> {
     let source = stat_of(directory, remote).await?;
-    let from = Place::of(&source)?;
-    let to = target.place_for(&from)?;
-    if source.kind == Kind::File {
+    let from = RemotePath::from_stat(&source)?;
+    let to = target.path_for(&from)?;
+    if source.kind == EntryKindName::File {
         let stat = copy(directory, source.file_id, &to).await.map_err(|error| error.about(&to))?;
-        session.out.answer(&stat, |_| String::new());
+        session.out.result(&stat, |_| String::new());
         return Ok(ControlFlow::Continue(()));
     }
     if !recursive {
@@ -92,16 +92,16 @@ async fn copy_source(
     make_directory(directory, source.file_id, &to).await?;
     let mut copying = files(directory, from, to)
         .map(|item| async move {
-            let Item { file_id, shown, to } = item?;
-            let stat = copy(directory, file_id, &to).await.map_err(|error| blame(error, &shown, &to))?;
+            let FileCopyItem { file_id, from, to } = item?;
+            let stat = copy(directory, file_id, &to).await.map_err(|error| add_path_context(error, &from, &to))?;
             Ok::<_, CliError>((to, stat))
         })
         .buffer_unordered(PARALLEL)
         .boxed();
     while let Some(result) = copying.next().await {
         match result {
-            Ok((to, stat)) => session.out.done(&stat, |_| format!("{to}\n")),
-            Err(error) if tally.goes_on_after(&session.out, &error) => {}
+            Ok((to, stat)) => session.out.success(&stat, |_| format!("{to}\n")),
+            Err(error) if tally.continues_after(&session.out, &error) => {}
             Err(_) => return Ok(ControlFlow::Break(())),
         }
     }
@@ -111,73 +111,73 @@ async fn copy_source(
 /// Yields all files below `from`, creating the destination directories along the way. A directory that cannot be listed
 /// or created yields an error and is skipped. Only one page per level is held in memory.
 fn files<'a>(
-    directory: &'a Directory,
-    from: Place,
-    to: Place,
-) -> impl Stream<Item = Result<Item, CliError>> + Send + use<'a> {
-    let open = vec![Level::new(directory, from, to)];
-    stream::unfold(open, move |mut open| async move {
+    directory: &'a DirectoryClient,
+    from: RemotePath,
+    to: RemotePath,
+) -> impl Stream<Item = Result<FileCopyItem, CliError>> + Send + use<'a> {
+    let stack = vec![CopyWalkLevel::new(directory, from, to)];
+    stream::unfold(stack, move |mut stack| async move {
         loop {
-            let level = open.last_mut()?;
+            let level = stack.last_mut()?;
             let found = match level.children.next().await {
                 None => {
-                    open.pop();
+                    stack.pop();
                     continue;
                 }
                 Some(Err(error)) => {
-                    let error = CliError::from(error).about(&level.shown);
-                    open.pop();
-                    return Some((Err(error), open));
+                    let error = CliError::from(error).about(&level.from);
+                    stack.pop();
+                    return Some((Err(error), stack));
                 }
-                Some(Ok(stat)) => level.child(&stat).map(|(shown, to)| (stat, shown, to)),
+                Some(Ok(stat)) => level.child(&stat).map(|(from, to)| (stat, from, to)),
             };
-            let (stat, shown, to) = match found {
+            let (stat, from, to) = match found {
                 Ok(found) => found,
-                Err(error) => return Some((Err(error), open)),
+                Err(error) => return Some((Err(error), stack)),
             };
-            if stat.kind == Kind::File {
-                return Some((Ok(Item { file_id: stat.file_id, shown, to }), open));
+            if stat.kind == EntryKindName::File {
+                return Some((Ok(FileCopyItem { file_id: stat.file_id, from, to }), stack));
             }
             if let Err(error) = make_directory(directory, stat.file_id, &to).await {
-                return Some((Err(error), open));
+                return Some((Err(error), stack));
             }
-            open.push(Level::new(directory, shown, to));
+            stack.push(CopyWalkLevel::new(directory, from, to));
         }
     })
 }
 
-impl Level {
-    fn new(directory: &Directory, shown: Place, to: Place) -> Self {
-        Self { children: directory.list_entries(shown.name()).boxed(), shown, to }
+impl CopyWalkLevel {
+    fn new(directory: &DirectoryClient, from: RemotePath, to: RemotePath) -> Self {
+        Self { children: directory.list_entries(from.name()).boxed(), from, to }
     }
 
     /// Returns the source and destination paths of an entry of this directory.
-    fn child(&self, stat: &Stat) -> Result<(Place, Place), CliError> {
-        let shown = Place::of(stat)?;
-        let to = self.to.join(shown.last())?;
-        Ok((shown, to))
+    fn child(&self, stat: &EntryInfo) -> Result<(RemotePath, RemotePath), CliError> {
+        let from = RemotePath::from_stat(stat)?;
+        let to = self.to.join(from.file_name())?;
+        Ok((from, to))
     }
 }
 
 /// Creates `to` with the properties of the source directory. An existing directory is left unchanged.
-async fn make_directory(directory: &Directory, of: u64, to: &Place) -> Result<(), CliError> {
-    let mkdir = Mkdir { path: to.path.to_string(), owner: to.owner.clone() };
-    let made = match directory.mkdir(&mkdir).await.map_err(CliError::from) {
+async fn make_directory(directory: &DirectoryClient, source_id: u64, to: &RemotePath) -> Result<(), CliError> {
+    let mkdir = MkdirRequest { path: to.path.to_string(), owner: to.owner.clone() };
+    let created = match directory.mkdir(&mkdir).await.map_err(CliError::from) {
         Err(error) if error.is(Code::AlreadyExists) => return Ok(()),
         result => result.map_err(|error| error.about(to))?,
     };
-    let by_id = |id| FileName { file_id: Some(id), ..FileName::default() };
+    let by_id = |id| FileSelector { file_id: Some(id), ..FileSelector::default() };
     let about = |error| CliError::from(error).about(to);
-    let set = directory.properties(&by_id(of)).await.map_err(about)?.properties;
+    let set = directory.properties(&by_id(source_id)).await.map_err(about)?.properties;
     if set.is_empty() {
         return Ok(());
     }
-    let change = SetProperties { file: by_id(made.file_id), set, ..SetProperties::default() };
+    let change = SetPropertiesRequest { file: by_id(created.file_id), set, ..SetPropertiesRequest::default() };
     directory.set_properties(&change, None).await.map_err(about)
 }
 
-async fn copy(directory: &Directory, file_id: u64, to: &Place) -> Result<Stat, CliError> {
-    let file = FileName { file_id: Some(file_id), ..FileName::default() };
-    let copy = Copy { file, to: to.path.to_string(), to_owner: to.owner.clone(), replace: false };
+async fn copy(directory: &DirectoryClient, file_id: u64, to: &RemotePath) -> Result<EntryInfo, CliError> {
+    let file = FileSelector { file_id: Some(file_id), ..FileSelector::default() };
+    let copy = CopyFileRequest { file, to: to.path.to_string(), to_owner: to.owner.clone(), replace: false };
     Ok(directory.copy(&copy).await?)
 }

@@ -11,24 +11,24 @@ use std::pin::Pin;
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 use serde::Serialize;
 
-use super::Tally;
-use crate::bars::Bars;
-use crate::destination::{Named, in_the_way};
-use crate::error::{CliError, Exit};
+use super::ErrorTally;
+use crate::destination::{LocalNameOrigin, obstruction_error};
+use crate::error::{CliError, CliExitCode};
+use crate::name_folding::{collision, exists};
 use crate::output::Output;
 use crate::preserve::local::DirectoryModes;
 use crate::preserve::{self, kind_of, mode_of};
-use crate::remote::{Place, Remote, changed_at};
-use crate::session::Session;
-use crate::spelling::{collision, exists};
-use download::{Content, Download};
-use folder::{Folder, Slot};
+use crate::progress_bars::TransferProgressBars;
+use crate::remote::{RemoteArg, RemotePath, modified_time};
+use crate::session::CliSession;
+use download::{ContentIdentity, FileDownload};
+use folder::{DownloadFolder, DownloadSlot};
 use ringmaster_backup::file_sha256;
-use ringmaster_client::{ClientError, Directory};
-use ringmaster_platform::local::{self, Kind as LocalKind};
+use ringmaster_client::{ClientError, DirectoryClient};
+use ringmaster_platform::local::{self, LocalFileKind as LocalKind};
 use ringmaster_platform::task::spawn_blocking;
-use ringmaster_protocol::api::{Kind, Stat};
-use ringmaster_protocol::fs::Posix;
+use ringmaster_protocol::api::{EntryInfo, EntryKindName};
+use ringmaster_protocol::fs::PosixInfo;
 
 /// Download a file or a directory
 ///
@@ -47,9 +47,9 @@ use ringmaster_protocol::fs::Posix;
 /// On a file system that ignores case or Unicode normalization, an existing entry keeps its spelling. Of two remote
 /// names that it cannot tell apart, one is downloaded and the other is an error.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct GetArgs {
     /// File or directory to download
-    remote: Remote,
+    remote: RemoteArg,
     /// Local destination
     #[arg(default_value = ".")]
     local: PathBuf,
@@ -75,7 +75,7 @@ pub(crate) struct Args {
 
 /// The `--json` output for one downloaded file.
 #[derive(Serialize)]
-struct Fetched {
+struct DownloadedFile {
     local: PathBuf,
     bytes: u64,
     /// `FILE_ID-VERSION` in quotes.
@@ -83,101 +83,107 @@ struct Fetched {
     sha256: Option<String>,
 }
 
-impl Fetched {
-    fn new(local: &Path, content: Content) -> Self {
+impl DownloadedFile {
+    fn new(local: &Path, content: ContentIdentity) -> Self {
         Self { local: local.to_owned(), bytes: content.size, etag: content.etag, sha256: content.sha256 }
     }
 }
 
 /// A remote file and its local destination.
-struct Item {
-    stat: Stat,
+struct DownloadItem {
+    stat: EntryInfo,
     /// Only with `--preserve`.
-    posix: Option<Posix>,
-    shown: Place,
-    slot: Slot,
+    posix: Option<PosixInfo>,
+    remote: RemotePath,
+    slot: DownloadSlot,
 }
 
-type Children = Pin<Box<dyn Stream<Item = Result<(Stat, Option<Posix>), ClientError>> + Send>>;
+type DownloadEntryStream = Pin<Box<dyn Stream<Item = Result<(EntryInfo, Option<PosixInfo>), ClientError>> + Send>>;
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: GetArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let about = |error: ClientError| CliError::from(error).about(&args.remote);
     if args.local == Path::new("-") {
         return Err(CliError::usage("get cannot write to standard output")
             .hint("use `ringmaster cat REMOTE`, or write ./- for a file with that name"));
     }
-    let into = args.local.is_dir() && !(args.preserve && args.local.is_symlink());
-    if !args.recursive && !args.preserve && !into {
+    let into_directory = args.local.is_dir() && !(args.preserve && args.local.is_symlink());
+    if !args.recursive && !args.preserve && !into_directory {
         // Skip the stat request: the remote file's name is not needed.
-        return one(&args, session, &directory, &args.local).await;
+        return get_file(&args, session, &directory, &args.local).await;
     }
     let (marked, posix) = directory.stat_with_posix(&args.remote.name()).await.map_err(about)?;
     let (stat, posix) = (marked.stat, posix.filter(|_| args.preserve));
-    let place = Place::of(&stat)?;
-    let local = match place.last() {
-        Some(name) if into => args.local.join(name),
+    let place = RemotePath::from_stat(&stat)?;
+    let local = match place.file_name() {
+        Some(name) if into_directory => args.local.join(name),
         _ => args.local.clone(),
     };
-    if stat.kind == Kind::File && args.preserve {
-        let item = Item { stat, posix, shown: place, slot: Slot { path: local, is_new: false } };
-        let fetched = fetch(&args, &directory, &Bars::new(&session.out), item).await?;
-        session.out.answer(&fetched, |_| String::new());
+    if stat.kind == EntryKindName::File && args.preserve {
+        let item = DownloadItem { stat, posix, remote: place, slot: DownloadSlot { path: local, is_new: false } };
+        let fetched = fetch(&args, &directory, &TransferProgressBars::new(&session.out), item).await?;
+        session.out.result(&fetched, |_| String::new());
         return Ok(());
     }
-    if stat.kind == Kind::File {
-        return one(&args, session, &directory, &local).await;
+    if stat.kind == EntryKindName::File {
+        return get_file(&args, session, &directory, &local).await;
     }
     if !args.recursive {
         return Err(CliError::usage(format!("{} is a directory", args.remote)).hint("use -r to download a directory"));
     }
     if args.preserve && local.is_symlink() {
-        return Err(in_the_way(&local, LocalKind::Link));
+        return Err(obstruction_error(&local, LocalKind::Link));
     }
     // An existing LOCAL keeps its mode.
-    let mode = mode_of(posix).filter(|_| !into || place.last().is_some());
-    tree(&args, session, &directory, &place, local, mode).await
+    let mode = mode_of(posix).filter(|_| !into_directory || place.file_name().is_some());
+    get_tree(&args, session, &directory, &place, local, mode).await
 }
 
-async fn one(args: &Args, session: &Session, directory: &Directory, local: &Path) -> Result<(), CliError> {
-    let (file, bars) = (args.remote.name(), Bars::new(&session.out));
+async fn get_file(
+    args: &GetArgs,
+    session: &CliSession,
+    directory: &DirectoryClient,
+    local: &Path,
+) -> Result<(), CliError> {
+    let (file, bars) = (args.remote.name(), TransferProgressBars::new(&session.out));
     // The size is requested only for the progress bar.
-    let shown = bars.are_shown() && args.version.is_none();
-    let listed = if shown { directory.read_head(&file).await.ok().map(Content::from_head) } else { None };
+    let shows_bar = bars.are_shown() && args.version.is_none();
+    let listed = if shows_bar { directory.read_head(&file).await.ok().map(ContentIdentity::from_head) } else { None };
     let bar = bars.begin(&args.remote, listed.as_ref().map_or(0, |content| content.size));
-    let download = Download { directory, file: &file, version: args.version, listed, only_as_listed: false, bar: &bar };
-    let saved = download.save(local, Named::ByUser, args.force, None).await;
-    let fetched = Fetched::new(local, saved.map_err(|error| error.about(&args.remote))?);
+    let download =
+        FileDownload { directory, file: &file, version: args.version, listed, only_as_listed: false, bar: &bar };
+    let saved = download.save(local, LocalNameOrigin::User, args.force, None).await;
+    let fetched = DownloadedFile::new(local, saved.map_err(|error| error.about(&args.remote))?);
     bar.finish_and_clear();
     // Print no path: the user named the only file.
-    session.out.answer(&fetched, |_| String::new());
+    session.out.result(&fetched, |_| String::new());
     Ok(())
 }
 
-async fn tree(
-    args: &Args,
-    session: &Session,
-    directory: &Directory,
-    root: &Place,
+async fn get_tree(
+    args: &GetArgs,
+    session: &CliSession,
+    directory: &DirectoryClient,
+    root: &RemotePath,
     local: PathBuf,
     mode: Option<u32>,
 ) -> Result<(), CliError> {
     let root_folder = local.clone();
-    blocking(move || local::make_folders(&root_folder, 0o777).map_err(|error| cannot_make(&root_folder, &error)))
+    blocking(move || local::make_folders(&root_folder, 0o777).map_err(|error| create_error(&root_folder, &error)))
         .await?;
-    let (mut tally, bars) = (Tally::default(), &Bars::new(&session.out));
+    let (mut tally, bars) = (ErrorTally::default(), &TransferProgressBars::new(&session.out));
     let modes = args.preserve.then(DirectoryModes::default);
     modes.iter().try_for_each(|modes| modes.open(&local, mode))?;
-    let mut fetching = files(directory, root, Folder::open(local).await, modes.as_ref())
+    let mut fetching = files(directory, root, DownloadFolder::open(local).await, modes.as_ref())
         .map(|item| async move { fetch(args, directory, bars, item?).await })
         .buffer_unordered(usize::from(args.parallel.get()))
         .boxed();
     while let Some(result) = fetching.next().await {
         match result {
             Ok(fetched) => {
-                bars.beside(|| session.out.done(&fetched, |fetched| format!("{}\n", fetched.local.display())));
+                bars.suspend(|| session.out.success(&fetched, |fetched| format!("{}\n", fetched.local.display())));
             }
-            Err(error) if bars.beside(|| tally.goes_on_after(&session.out, &error)) => {}
+            Err(error) if bars.suspend(|| tally.continues_after(&session.out, &error)) => {}
             Err(_) => break,
         }
     }
@@ -185,51 +191,56 @@ async fn tree(
     tally.result()
 }
 
-async fn fetch(args: &Args, directory: &Directory, bars: &Bars, item: Item) -> Result<Fetched, CliError> {
-    let Item { stat, posix, shown, slot } = item;
-    let (content, mode, replace) = (Content::of(&stat), mode_of(posix), args.force && !slot.is_new);
+async fn fetch(
+    args: &GetArgs,
+    directory: &DirectoryClient,
+    bars: &TransferProgressBars,
+    item: DownloadItem,
+) -> Result<DownloadedFile, CliError> {
+    let DownloadItem { stat, posix, remote, slot } = item;
+    let (content, mode, replace) = (ContentIdentity::of(&stat), mode_of(posix), args.force && !slot.is_new);
     let saved = match kind_of(&stat, posix) {
         LocalKind::File => {
-            let modified = changed_at(&stat).filter(|_| args.preserve);
+            let modified = modified_time(&stat).filter(|_| args.preserve);
             if args.force
-                && let Some(there) = already(&slot.path, &content).await?
+                && let Some(existing) = existing_copy(&slot.path, &content).await?
             {
                 modified.into_iter().for_each(|at| preserve::local::try_set_modified(&slot.path, at.0));
                 mode.map_or(Ok(()), |mode| preserve::local::set_mode(&slot.path, mode))?;
-                return Ok(there);
+                return Ok(existing);
             }
-            let (file, bar) = (&Remote::Id(stat.file_id).name(), &bars.begin(&shown, content.size));
-            let named = if args.preserve { Named::Preserved { mode } } else { Named::ByCluster };
+            let (file, bar) = (&RemoteArg::Id(stat.file_id).name(), &bars.begin(&remote, content.size));
+            let named = if args.preserve { LocalNameOrigin::Preserved { mode } } else { LocalNameOrigin::Cluster };
             let download =
-                Download { directory, file, version: None, listed: Some(content), only_as_listed: false, bar };
+                FileDownload { directory, file, version: None, listed: Some(content), only_as_listed: false, bar };
             let saved = download.save(&slot.path, named, replace, modified).await;
             bar.finish_and_clear();
             saved
         }
         LocalKind::Link => {
-            let target = preserve::stored::link_target(directory, &stat).await.map_err(|error| error.about(&shown))?;
+            let target = preserve::stored::link_target(directory, &stat).await.map_err(|error| error.about(&remote))?;
             let path = slot.path.clone();
             blocking(move || preserve::local::make_link(&path, &target, replace)).await.map(|()| content)
         }
         kind => Err(CliError::refused(format!("it is {kind}, which a download does not create"))),
     };
     match saved {
-        Ok(content) => Ok(Fetched::new(&slot.path, content)),
-        Err(error) if slot.is_new => Err(blame_collision(error, &slot.path).await.about(&shown)),
-        Err(error) => Err(error.about(&shown)),
+        Ok(content) => Ok(DownloadedFile::new(&slot.path, content)),
+        Err(error) if slot.is_new => Err(explain_collision(error, &slot.path).await.about(&remote)),
+        Err(error) => Err(error.about(&remote)),
     }
 }
 
 /// Returns the local file if it already has this content, so that it is not downloaded again.
-async fn already(local: &Path, content: &Content) -> Result<Option<Fetched>, CliError> {
+async fn existing_copy(local: &Path, content: &ContentIdentity) -> Result<Option<DownloadedFile>, CliError> {
     let Some(sha256) = &content.sha256 else { return Ok(None) };
-    let is_alike = local.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() == content.size);
-    Ok((is_alike && has_digest(local, sha256.clone()).await?).then(|| Fetched::new(local, content.clone())))
+    let same_size = local.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() == content.size);
+    Ok((same_size && has_digest(local, sha256.clone()).await?).then(|| DownloadedFile::new(local, content.clone())))
 }
 
 /// Explains the failed download of a new file, if a concurrent download has taken its name in another spelling.
-pub(super) async fn blame_collision(error: CliError, local: &Path) -> CliError {
-    if error.exit == Exit::Refused && exists(local).await { collision(local) } else { error }
+pub(super) async fn explain_collision(error: CliError, local: &Path) -> CliError {
+    if error.exit == CliExitCode::Refused && exists(local).await { collision(local) } else { error }
 }
 
 /// Whether a local file has this SHA-256.
@@ -244,56 +255,59 @@ pub(super) async fn has_digest(path: &Path, sha256: String) -> Result<bool, CliE
 /// All files below `root`; directories are created on the way. Each level holds one remote page and the local names.
 /// `modes` is given with `--preserve`.
 fn files<'a>(
-    directory: &'a Directory,
-    root: &Place,
-    folder: Folder,
+    directory: &'a DirectoryClient,
+    root: &RemotePath,
+    folder: DownloadFolder,
     modes: Option<&'a DirectoryModes>,
-) -> impl Stream<Item = Result<Item, CliError>> + Send + use<'a> {
-    let open: Vec<(Children, Place, Folder)> = vec![(children(directory, root), root.clone(), folder)];
-    stream::unfold(open, move |mut open| async move {
+) -> impl Stream<Item = Result<DownloadItem, CliError>> + Send + use<'a> {
+    let stack: Vec<(DownloadEntryStream, RemotePath, DownloadFolder)> =
+        vec![(children(directory, root), root.clone(), folder)];
+    stream::unfold(stack, move |mut stack| async move {
         loop {
-            let (listing, parent, folder) = open.last_mut()?;
+            let (listing, parent, folder) = stack.last_mut()?;
             let (stat, posix) = match listing.try_next().await {
                 Ok(Some((stat, posix))) => (stat, posix.filter(|_| modes.is_some())),
                 Ok(None) => {
-                    open.pop();
+                    stack.pop();
                     continue;
                 }
                 Err(error) => {
                     // The rest of this directory cannot be listed.
-                    open.pop();
-                    return Some((Err(error.into()), open));
+                    stack.pop();
+                    return Some((Err(error.into()), stack));
                 }
             };
-            let place = match Place::of(&stat) {
+            let place = match RemotePath::from_stat(&stat) {
                 Ok(place) => place,
-                Err(error) => return Some((Err(error), open)),
+                Err(error) => return Some((Err(error), stack)),
             };
-            let Some(name) = place.last() else { continue };
+            let Some(name) = place.file_name() else { continue };
             let slot = match folder.slot(directory, parent, name).await {
                 Ok(slot) => slot,
-                Err(error) => return Some((Err(error.about(&place)), open)),
+                Err(error) => return Some((Err(error.about(&place)), stack)),
             };
             match kind_of(&stat, posix) {
-                LocalKind::File | LocalKind::Link => return Some((Ok(Item { stat, posix, shown: place, slot }), open)),
+                LocalKind::File | LocalKind::Link => {
+                    return Some((Ok(DownloadItem { stat, posix, remote: place, slot }), stack));
+                }
                 LocalKind::Directory => {}
                 kind => {
                     Output::note(format_args!("skipped {place}: it is {kind}"));
                     continue;
                 }
             }
-            let making = slot.path.clone();
-            let made = blocking(move || make_directory(&making)).await;
-            if let Err(error) = made.and_then(|()| modes.map_or(Ok(()), |it| it.open(&slot.path, mode_of(posix)))) {
-                return Some((Err(error.about(&place)), open));
+            let path = slot.path.clone();
+            let created = blocking(move || make_directory(&path)).await;
+            if let Err(error) = created.and_then(|()| modes.map_or(Ok(()), |it| it.open(&slot.path, mode_of(posix)))) {
+                return Some((Err(error.about(&place)), stack));
             }
-            let below = children(directory, &place);
-            open.push((below, place, Folder::open(slot.path).await));
+            let entries = children(directory, &place);
+            stack.push((entries, place, DownloadFolder::open(slot.path).await));
         }
     })
 }
 
-fn children(directory: &Directory, place: &Place) -> Children {
+fn children(directory: &DirectoryClient, place: &RemotePath) -> DownloadEntryStream {
     directory.list_with_posix(&place.name()).boxed()
 }
 
@@ -301,10 +315,10 @@ fn children(directory: &Directory, place: &Place) -> Children {
 pub(super) fn make_directory(local: &Path) -> Result<(), CliError> {
     match local.symlink_metadata().map(|found| LocalKind::of(found.file_type())) {
         Ok(LocalKind::Directory) => Ok(()),
-        Ok(kind) => Err(in_the_way(local, kind)),
+        Ok(kind) => Err(obstruction_error(local, kind)),
         Err(_) => {
-            let made = std::fs::create_dir(local).and_then(|()| local::sync_folder(local::folder_of(local)));
-            made.map_err(|error| cannot_make(local, &error))
+            let created = std::fs::create_dir(local).and_then(|()| local::sync_folder(local::folder_of(local)));
+            created.map_err(|error| create_error(local, &error))
         }
     }
 }
@@ -316,6 +330,6 @@ pub(super) async fn blocking<T: Send + 'static>(
     done.unwrap_or_else(|error| Err(CliError::refused(error.to_string())))
 }
 
-pub(super) fn cannot_make(local: &Path, error: &std::io::Error) -> CliError {
+pub(super) fn create_error(local: &Path, error: &std::io::Error) -> CliError {
     CliError::local(format_args!("cannot create {}", local.display()), error)
 }

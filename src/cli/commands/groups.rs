@@ -1,24 +1,24 @@
 use crate::error::CliError;
-use crate::session::Session;
-use crate::table::Table;
-use ringmaster_client::{Directory, Page};
-use ringmaster_protocol::groups::{GroupMembers, Groups, RemoveGroupMember, SetGroupMember};
+use crate::session::CliSession;
+use crate::table::TextTable;
+use ringmaster_client::{DirectoryClient, PageOptions};
+use ringmaster_protocol::groups::{GroupMemberList, GroupsResponse, RemoveGroupMemberRequest, SetGroupMemberRequest};
 
 /// List or manage groups
 ///
 /// Without a subcommand, lists your groups. Admins create and delete groups; admins and a group's managers change its
 /// members. `ringmaster share REMOTE GROUP` shares with all members.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct GroupsArgs {
     /// List every group of the cluster (admins)
     #[arg(long)]
     all: bool,
     #[command(subcommand)]
-    command: Option<Command>,
+    command: Option<GroupsCommand>,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+enum GroupsCommand {
     /// List your groups
     #[command(visible_alias = "ls")]
     List {
@@ -63,35 +63,35 @@ enum Command {
     },
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: GroupsArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
-    match args.command.unwrap_or(Command::List { all: false }) {
-        Command::List { all } if all || args.all => list_all(&directory, session).await,
-        Command::List { .. } => {
-            session.out.answer(&directory.groups().await?, |groups| describe(groups, true));
+    match args.command.unwrap_or(GroupsCommand::List { all: false }) {
+        GroupsCommand::List { all } if all || args.all => list_all(&directory, session).await,
+        GroupsCommand::List { .. } => {
+            session.out.result(&directory.groups().await?, |groups| describe(groups, true));
             Ok(())
         }
-        Command::Add { group } => Ok(directory.add_group(&group).await?),
-        Command::Remove { group } => Ok(directory.remove_group(&group).await?),
-        Command::Members { group } => {
-            session.out.answer(&directory.group_members(&group).await?, describe_members);
+        GroupsCommand::Add { group } => Ok(directory.add_group(&group).await?),
+        GroupsCommand::Remove { group } => Ok(directory.remove_group(&group).await?),
+        GroupsCommand::Members { group } => {
+            session.out.result(&directory.group_members(&group).await?, describe_members);
             Ok(())
         }
-        Command::AddMember { group, username, manager } => {
-            Ok(directory.set_group_member(&SetGroupMember { group, username, manager }).await?)
+        GroupsCommand::AddMember { group, username, manager } => {
+            Ok(directory.set_group_member(&SetGroupMemberRequest { group, username, manager }).await?)
         }
-        Command::RemoveMember { group, username } => {
-            Ok(directory.remove_group_member(&RemoveGroupMember { group, username }).await?)
+        GroupsCommand::RemoveMember { group, username } => {
+            Ok(directory.remove_group_member(&RemoveGroupMemberRequest { group, username }).await?)
         }
     }
 }
 
-async fn list_all(directory: &Directory, session: &Session) -> Result<(), CliError> {
-    let mut page = Page::default();
+async fn list_all(directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
+    let mut page = PageOptions::default();
     loop {
         let is_first = page.cursor.is_none();
         let groups = directory.all_groups(&page).await?;
-        session.out.answer(&groups, |groups| describe(groups, is_first));
+        session.out.result(&groups, |groups| describe(groups, is_first));
         match groups.next_cursor {
             Some(cursor) if !session.out.is_closed() => page.cursor = Some(cursor),
             _ => return Ok(()),
@@ -99,26 +99,29 @@ async fn list_all(directory: &Directory, session: &Session) -> Result<(), CliErr
     }
 }
 
-fn describe(page: &Groups, is_first: bool) -> String {
-    const RIGHT: &[bool] = &[false, true];
-    let mut table =
-        if is_first { Table::with_titles(RIGHT, &["NAME", "MEMBERS", "CREATED"]) } else { Table::new(RIGHT) };
+fn describe(page: &GroupsResponse, is_first: bool) -> String {
+    const RIGHT_ALIGNED: &[bool] = &[false, true];
+    let mut table = if is_first {
+        TextTable::with_titles(RIGHT_ALIGNED, &["NAME", "MEMBERS", "CREATED"])
+    } else {
+        TextTable::new(RIGHT_ALIGNED)
+    };
     for group in &page.groups {
-        let said = if group.manager { "you are a manager" } else { "" };
-        table.row(vec![group.name.clone(), group.members.to_string(), group.created_at.clone(), said.to_owned()]);
+        let remark = if group.manager { "you are a manager" } else { "" };
+        table.row(vec![group.name.clone(), group.members.to_string(), group.created_at.clone(), remark.to_owned()]);
     }
     table.render()
 }
 
-fn describe_members(page: &GroupMembers) -> String {
-    let mut table = Table::new(&[]);
+fn describe_members(page: &GroupMemberList) -> String {
+    let mut table = TextTable::new(&[]);
     for member in &page.members {
-        let said = match (member.manager, member.by_issuer) {
+        let remark = match (member.manager, member.by_issuer) {
             (true, _) => "manager",
             (false, true) => "from the identity provider",
             (false, false) => "",
         };
-        table.row(vec![member.username.clone(), said.to_owned()]);
+        table.row(vec![member.username.clone(), remark.to_owned()]);
     }
     table.render()
 }

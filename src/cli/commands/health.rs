@@ -1,12 +1,12 @@
 use crate::error::CliError;
-use crate::session::Session;
+use crate::session::CliSession;
 use crate::table::{counted, human_seconds, human_size};
 use ringmaster_protocol::cluster_health::{ClusterHealth, DataHealth, HealthLevel};
 
 pub(super) const STALE: &str = "this node has no leader or lags behind, so its view may be out of date";
 
-pub(super) async fn run(session: &Session) -> Result<(), CliError> {
-    session.out.answer(&session.directory()?.health().await?, describe);
+pub(super) async fn run(session: &CliSession) -> Result<(), CliError> {
+    session.out.result(&session.directory()?.health().await?, describe);
     Ok(())
 }
 

@@ -1,18 +1,18 @@
 use crate::error::CliError;
-use crate::remote::Remote;
-use crate::session::Session;
-use crate::table::{Table, or_dash};
-use ringmaster_client::Page;
-use ringmaster_protocol::versions::{RestoreVersion, Versions};
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use crate::table::{TextTable, or_dash};
+use ringmaster_client::PageOptions;
+use ringmaster_protocol::versions::{RestoreVersionRequest, VersionList};
 
 /// List the versions of a file, or restore one
 ///
 /// To download an older version, use `ringmaster get --version N`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct HistoryArgs {
     /// File whose versions to list
     #[arg(value_name = "REMOTE")]
-    file: Remote,
+    file: RemoteArg,
     /// Restore this version as a new version; the current content stays in the history
     #[arg(long, value_name = "N")]
     restore: Option<u64>,
@@ -21,22 +21,22 @@ pub(crate) struct Args {
     lock_token: Option<String>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: HistoryArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let about = |error| CliError::from(error).about(&args.file);
     if let Some(version) = args.restore {
-        let restore = RestoreVersion { file: args.file.name(), version, lock_token: args.lock_token.clone() };
+        let restore = RestoreVersionRequest { file: args.file.name(), version, lock_token: args.lock_token.clone() };
         let stat = directory.restore_version(&restore, None).await.map_err(about)?;
-        session.out.done(&stat, |stat| {
+        session.out.success(&stat, |stat| {
             format!("{}  version {}  {} bytes\n", args.file, or_dash(stat.version), or_dash(stat.size))
         });
         return Ok(());
     }
-    let mut page = Page::default();
+    let mut page = PageOptions::default();
     loop {
         let is_first = page.cursor.is_none();
         let versions = directory.versions(&args.file.name(), &page).await.map_err(about)?;
-        session.out.answer(&versions, |versions| describe(versions, is_first));
+        session.out.result(&versions, |versions| describe(versions, is_first));
         match versions.next_cursor {
             Some(cursor) if !session.out.is_closed() => page.cursor = Some(cursor),
             _ => return Ok(()),
@@ -44,12 +44,12 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     }
 }
 
-fn describe(page: &Versions, is_first: bool) -> String {
-    const RIGHT: &[bool] = &[true, true];
+fn describe(page: &VersionList, is_first: bool) -> String {
+    const RIGHT_ALIGNED: &[bool] = &[true, true];
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["VERSION", "SIZE", "CREATED", "AUTHOR", "EXPIRES"])
+        TextTable::with_titles(RIGHT_ALIGNED, &["VERSION", "SIZE", "CREATED", "AUTHOR", "EXPIRES"])
     } else {
-        Table::new(RIGHT)
+        TextTable::new(RIGHT_ALIGNED)
     };
     for version in &page.versions {
         table.row(vec![

@@ -7,24 +7,24 @@ use indicatif::ProgressBar;
 use url::Url;
 
 use super::link;
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, CliExitCode};
 use crate::output::Output;
 use crate::password::read_secret_file;
-use crate::session::{LEAVE_TIMEOUT, Session, parse_url};
+use crate::session::{CLEANUP_TIMEOUT, CliSession, parse_url};
 use crate::table::human_size;
-use ringmaster_client::Directory;
+use ringmaster_client::DirectoryClient;
 use ringmaster_domain::Schema;
 use ringmaster_import::{
-    Credentials, Endpoint, Error, Finding, KEEPABLE, Options, Progress, Side, Summary, Target, import_bucket,
-    list_buckets,
+    ImportEndpoint, ImportError, ImportFinding, ImportOptions, ImportProgress, ImportSide, ImportSummary, ImportTarget,
+    KEEPABLE, SigV4Credentials, import_bucket, list_buckets,
 };
 use ringmaster_platform::hashing::sha256;
 use ringmaster_platform::local;
-use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::keys::{KeyRequest, MadeKey, MakeKey};
+use ringmaster_protocol::api::FileSelector;
+use ringmaster_protocol::escape::escape_name;
+use ringmaster_protocol::keys::{CreateKeyRequest, CreateKeyResponse, KeyRequest};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sharing::SharePermission;
-use ringmaster_protocol::shown::shown;
 
 /// The lifetime of the command's own access key, and so the longest run.
 const KEY_TTL: Duration = Duration::from_secs(30 * 24 * 60 * 60);
@@ -33,13 +33,13 @@ const LOG_REFRESH: Duration = Duration::from_secs(5);
 
 /// Import buckets from MinIO or another S3 store
 ///
-/// Copies versions, delete markers, dates, ETags, metadata, tags, object locks and bucket settings into your account, and then
-/// compares both sides. The source is only read, with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+/// Copies versions, delete markers, dates, ETags, metadata, tags, object locks and bucket settings into your account,
+/// and then compares both sides. The source is only read, with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 ///
 /// Repeat the command to resume or to catch up. It never replaces, deletes or revives what was changed here. It lists
 /// everything that it leaves, and then fails.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct ImportArgs {
     /// The S3 endpoint of the source, such as http://minio:9000
     #[arg(value_name = "SOURCE", value_parser = parse_url)]
     source: Url,
@@ -104,33 +104,33 @@ fn parse_mapping(text: &str) -> Result<(String, String), String> {
     pair.map(|(from, to)| (from.to_owned(), to.to_owned())).ok_or_else(|| "expected PRINCIPAL=USER".to_owned())
 }
 
-fn variable(name: &str) -> Option<String> {
+fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 fn http(ca_file: Option<&Path>) -> anyhow::Result<reqwest::Client> {
-    Ok(ringmaster_trust::for_users(ca_file)?.build()?)
+    Ok(ringmaster_trust::user_client_builder(ca_file)?.build()?)
 }
 
-impl Args {
-    fn source(&self, timeout: Duration) -> Result<Endpoint, CliError> {
+impl ImportArgs {
+    fn source(&self, timeout: Duration) -> Result<ImportEndpoint, CliError> {
         let from_file = self.secret_key_file.as_deref().map(read_secret_file).transpose()?;
-        let session_token = variable("AWS_SESSION_TOKEN").filter(|_| from_file.is_none());
-        let key = self.access_key.clone().zip(from_file.or_else(|| variable("AWS_SECRET_ACCESS_KEY")));
+        let session_token = env_var("AWS_SESSION_TOKEN").filter(|_| from_file.is_none());
+        let key = self.access_key.clone().zip(from_file.or_else(|| env_var("AWS_SECRET_ACCESS_KEY")));
         let (access_key, secret_key) = key.ok_or_else(|| {
             CliError::usage("the source's credentials are missing")
                 .hint("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use --access-key and --secret-key-file")
         })?;
-        let credentials = Credentials { access_key, secret_key, session_token, region: self.region.clone() };
+        let credentials = SigV4Credentials { access_key, secret_key, session_token, region: self.region.clone() };
         let http = http(self.source_ca_file.as_deref())?;
-        Ok(Endpoint { side: Side::Source, url: self.source.clone(), credentials, http, timeout })
+        Ok(ImportEndpoint { side: ImportSide::Source, url: self.source.clone(), credentials, http, timeout })
     }
 
-    fn options(&self) -> Options {
+    fn options(&self) -> ImportOptions {
         let Self { check, verify, merge, delete, compliance_locks, lifecycle, unencrypted, .. } = *self;
         let (keep, exclude) = (self.keep.clone(), self.exclude.clone());
         let (principals, jobs) = (self.map_principal.iter().cloned().collect(), self.jobs.into());
-        Options {
+        ImportOptions {
             check,
             verify,
             merge,
@@ -146,23 +146,23 @@ impl Args {
     }
 }
 
-fn at(path: String) -> FileName {
-    FileName { path: Some(path), ..FileName::default() }
+fn by_path(path: String) -> FileSelector {
+    FileSelector { path: Some(path), ..FileSelector::default() }
 }
 
 /// The folder with the journals of one source and one account. It is locked while the command runs.
-struct State {
+struct ImportStateDir {
     folder: PathBuf,
     _lock: File,
 }
 
-impl State {
-    async fn open(args: &Args, node: &Directory) -> Result<Self, CliError> {
-        let default = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")? + "/.local/state"));
+impl ImportStateDir {
+    async fn open(args: &ImportArgs, node: &DirectoryClient) -> Result<Self, CliError> {
+        let default = env_var("XDG_STATE_HOME").or_else(|| Some(env_var("HOME")? + "/.local/state"));
         let base = args.state_dir.clone().or(default.map(|state| Path::new(&state).join("ringmaster/import")));
         let base = base.ok_or_else(|| CliError::usage("the home directory is unknown").hint("use --state-dir"))?;
         // This identifies the account through any node, and after a restore.
-        let root = node.stat(&at("/".to_owned())).await?;
+        let root = node.stat(&by_path("/".to_owned())).await?;
         let digest = sha256(format!("{} {} {}", args.source, root.owner_id, root.created_at)).to_string();
         let folder = base.join(&digest[..16]);
         let failed = |error: io::Error| CliError::local(format_args!("cannot use {}", folder.display()), &error);
@@ -178,18 +178,18 @@ impl State {
     }
 
     /// Creates this run's key, and revokes that of a killed run. The secret is never saved.
-    async fn create_key(&self, node: &Directory) -> Result<MadeKey, CliError> {
+    async fn create_key(&self, node: &DirectoryClient) -> Result<CreateKeyResponse, CliError> {
         let file = self.folder.join("access-key");
         if let Ok(previous) = std::fs::read_to_string(&file) {
             drop(node.revoke_key(&previous).await);
         }
-        let mut request = KeyRequest::from(MakeKey {
+        let mut request = KeyRequest::from(CreateKeyRequest {
             name: "ringmaster import".to_owned(),
             file_id: None,
             path: None,
             owner: None,
             permission: SharePermission::Write,
-            expires_at: Some(link::end_of(KEY_TTL)),
+            expires_at: Some(link::expiry_after(KEY_TTL)),
             password: None,
             downloads: None,
         });
@@ -201,7 +201,7 @@ impl State {
     }
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: ImportArgs, session: &CliSession) -> Result<(), CliError> {
     let timeout = session.limits().retry_for;
     let (source, node) = (args.source(timeout)?, session.directory()?);
     let schema = node.cluster().await?.schema;
@@ -222,27 +222,28 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     if let Some(name) = buckets.iter().find(|name| !ringmaster_domain::is_bucket_name(name)) {
         return Err(CliError::usage(format!("{name:?} is not a bucket name")).hint("name the buckets to import"));
     }
-    let (state, http) = (State::open(&args, &node).await?, http(session.ca_file()?.as_deref())?);
-    let MadeKey { access_key, secret_key, .. } = state.create_key(&node).await?;
+    let (state, http) = (ImportStateDir::open(&args, &node).await?, http(session.ca_file()?.as_deref())?);
+    let CreateKeyResponse { access_key, secret_key, .. } = state.create_key(&node).await?;
     let (revoker, revoked) = (node.clone(), access_key.clone());
-    session.on_interrupt(async move { drop(tokio::time::timeout(LEAVE_TIMEOUT, revoker.revoke_key(&revoked)).await) });
-    let credentials = Credentials { access_key, secret_key, session_token: None, region: endpoints.s3_region };
-    let destination = Endpoint { side: Side::Destination, url, credentials, http, timeout };
+    session
+        .on_interrupt(async move { drop(tokio::time::timeout(CLEANUP_TIMEOUT, revoker.revoke_key(&revoked)).await) });
+    let credentials = SigV4Credentials { access_key, secret_key, session_token: None, region: endpoints.s3_region };
+    let destination = ImportEndpoint { side: ImportSide::Destination, url, credentials, http, timeout };
     let result = import_all((&source, &destination), &buckets, &args.options(), &state, &node, &session.out).await;
-    session.take_leave().await;
+    session.run_cleanup().await;
     result
 }
 
 async fn import_all(
-    sides: (&Endpoint, &Endpoint),
+    sides: (&ImportEndpoint, &ImportEndpoint),
     buckets: &[String],
-    options: &Options,
-    state: &State,
-    node: &Directory,
+    options: &ImportOptions,
+    state: &ImportStateDir,
+    node: &DirectoryClient,
     out: &Output,
 ) -> Result<(), CliError> {
     let (shared, mut left, mut bytes, mut failure) = (shared_paths(node).await?, 0, 0, None);
-    let owner = node.stat(&at("/".to_owned())).await?.owner;
+    let owner = node.stat(&by_path("/".to_owned())).await?.owner;
     let usage = node.usage().await?;
     // In a real run, the server enforces the quota.
     let free =
@@ -250,7 +251,7 @@ async fn import_all(
     for (index, bucket) in buckets.iter().enumerate() {
         let is_shared = shared.iter().any(|path| path == "/" || path.split('/').nth(1) == Some(bucket.as_str()));
         check_own_name(node, sides.1, bucket).await?;
-        let target = Target {
+        let target = ImportTarget {
             bucket: bucket.clone(),
             owner: owner.clone(),
             journal: state.folder.join(format!("{bucket}.journal")),
@@ -258,17 +259,19 @@ async fn import_all(
         };
         let (summary, stopped) = import_with_progress(sides, &target, options, out).await;
         (left, bytes) = (left + summary.left, summary.bytes.saturating_add(bytes));
-        out.done(&summary, |summary| describe(summary, options.check, bytes <= free));
+        out.success(&summary, |summary| describe(summary, options.check, bytes <= free));
         if let Some(error) = &summary.unavailable {
             failure = Some(explain(error).about(bucket).hint("repeat the command to copy the listed keys"));
         }
         match stopped {
-            Some(error @ Error::Unavailable(..)) => {
+            Some(error @ ImportError::Unavailable(..)) => {
                 return Err(
                     explain(&error).hint(format!("repeat the command to finish: {}", buckets[index..].join(", ")))
                 );
             }
-            Some(error @ (Error::Refused { .. } | Error::Journal(_))) => failure = Some(explain(&error).about(bucket)),
+            Some(error @ (ImportError::Refused { .. } | ImportError::Journal(_))) => {
+                failure = Some(explain(&error).about(bucket))
+            }
             _ => {}
         }
     }
@@ -282,8 +285,8 @@ async fn import_all(
 }
 
 /// Refuses a name that S3 resolves to another user's bucket.
-async fn check_own_name(node: &Directory, destination: &Endpoint, bucket: &String) -> Result<(), CliError> {
-    match node.stat(&at(format!("/{bucket}"))).await {
+async fn check_own_name(node: &DirectoryClient, destination: &ImportEndpoint, bucket: &String) -> Result<(), CliError> {
+    match node.stat(&by_path(format!("/{bucket}"))).await {
         Err(error) if error.code() == Some(Code::NotFound) => {}
         found => return Ok(found.map(drop)?),
     }
@@ -295,7 +298,7 @@ async fn check_own_name(node: &Directory, destination: &Endpoint, bucket: &Strin
 }
 
 /// The paths that other users or visitors of links can read.
-async fn shared_paths(node: &Directory) -> Result<Vec<String>, CliError> {
+async fn shared_paths(node: &DirectoryClient) -> Result<Vec<String>, CliError> {
     let links = link::list(node, None).await?.into_iter().filter(|link| link.uploads.is_none());
     let (mut paths, mut cursor): (Vec<String>, _) = (links.filter_map(|link| link.path).collect(), None);
     loop {
@@ -309,16 +312,16 @@ async fn shared_paths(node: &Directory) -> Result<Vec<String>, CliError> {
 }
 
 async fn import_with_progress(
-    sides: (&Endpoint, &Endpoint),
-    target: &Target,
-    options: &Options,
+    sides: (&ImportEndpoint, &ImportEndpoint),
+    target: &ImportTarget,
+    options: &ImportOptions,
     out: &Output,
-) -> (Summary, Option<Error>) {
+) -> (ImportSummary, Option<ImportError>) {
     let is_terminal = out.shows_progress() && io::stderr().is_terminal();
     let (bar, refresh) =
         if is_terminal { (ProgressBar::new_spinner(), TERMINAL_REFRESH) } else { (ProgressBar::hidden(), LOG_REFRESH) };
-    let progress = Progress::default();
-    let on_finding = |finding: &Finding<'_>| bar.suspend(|| out.answer(finding, describe_finding));
+    let progress = ImportProgress::default();
+    let on_finding = |finding: &ImportFinding<'_>| bar.suspend(|| out.result(finding, describe_finding));
     let mut work = Box::pin(import_bucket(sides, target, options, &progress, &on_finding));
     loop {
         if let Ok(outcome) = tokio::time::timeout(refresh, &mut work).await {
@@ -339,24 +342,24 @@ async fn import_with_progress(
     }
 }
 
-fn describe_finding(finding: &Finding<'_>) -> String {
+fn describe_finding(finding: &ImportFinding<'_>) -> String {
     let subject = match (finding.key, finding.setting) {
-        (Some(key), _) => format!("/{}", shown(key)),
+        (Some(key), _) => format!("/{}", escape_name(key)),
         (None, setting) => setting.map(|setting| format!(" ({setting})")).unwrap_or_default(),
     };
     let kind = format!("{:?}", finding.kind).to_lowercase();
-    format!("{kind}: {}{subject}: {}\n", finding.bucket, shown(&finding.reason))
+    format!("{kind}: {}{subject}: {}\n", finding.bucket, escape_name(&finding.reason))
 }
 
-fn describe(summary: &Summary, is_check: bool, fits_quota: bool) -> String {
-    let Summary { bucket, versions, copied, bytes, updated, deleted, only_here, left, .. } = summary;
+fn describe(summary: &ImportSummary, is_check: bool, fits_quota: bool) -> String {
+    let ImportSummary { bucket, versions, copied, bytes, updated, deleted, only_here, left, .. } = summary;
     let [copy, update, delete] =
         if is_check { ["to copy", "to update", "to delete"] } else { ["copied", "updated", "deleted"] };
     let mut text = format!("{bucket}: {copied} of {versions} versions {copy} ({})", human_size(*bytes));
     let problems = if *left == 1 { "problem" } else { "problems" };
-    for (count, what) in [(updated, update), (deleted, delete), (only_here, "only here"), (left, problems)] {
+    for (count, label) in [(updated, update), (deleted, delete), (only_here, "only here"), (left, problems)] {
         if *count > 0 {
-            text.push_str(&format!(", {count} {what}"));
+            text.push_str(&format!(", {count} {label}"));
         }
     }
     text + match (*left, is_check) {
@@ -366,19 +369,20 @@ fn describe(summary: &Summary, is_check: bool, fits_quota: bool) -> String {
     }
 }
 
-fn explain(error: &Error) -> CliError {
-    let exit = if matches!(error, Error::Unavailable(..)) { Exit::Unavailable } else { Exit::Refused };
-    let failure = CliError::new(exit, shown(&error.to_string()));
+fn explain(error: &ImportError) -> CliError {
+    let exit =
+        if matches!(error, ImportError::Unavailable(..)) { CliExitCode::Unavailable } else { CliExitCode::Refused };
+    let failure = CliError::new(exit, escape_name(&error.to_string()));
     match error {
-        Error::Refused { side: Side::Source, status: 400..=403, .. } => failure
+        ImportError::Refused { side: ImportSide::Source, status: 400..=403, .. } => failure
             .hint("check the source's access key, secret key and --region; the key must also read bucket settings"),
-        Error::Refused { status: 507, .. } => {
+        ImportError::Refused { status: 507, .. } => {
             failure.hint("free space or raise the quota, and repeat the command to resume")
         }
-        Error::Unavailable(Side::Source, _) => {
+        ImportError::Unavailable(ImportSide::Source, _) => {
             failure.hint("for a source that throttles, lower --jobs or raise --timeout")
         }
-        Error::Unavailable(Side::Destination, _) => {
+        ImportError::Unavailable(ImportSide::Destination, _) => {
             failure.hint("check `ringmaster status`, or name the endpoint with --s3-url")
         }
         _ => failure,

@@ -2,12 +2,12 @@ use std::time::Duration;
 
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::{Session, parse_duration};
-use crate::table::Table;
-use ringmaster_protocol::accounts::Invites;
+use crate::session::{CliSession, parse_duration};
+use crate::table::TextTable;
+use ringmaster_protocol::accounts::InviteList;
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum InviteCommand {
     /// Create an invitation and print its code, which is shown only once
     #[command(visible_aliases = ["create", "add"])]
     Make {
@@ -26,33 +26,33 @@ pub(crate) enum Command {
     },
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: InviteCommand, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     match command {
-        Command::Make { ttl } => {
-            let made = directory.make_invite(Some(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX))).await?;
-            session.out.answer(&made, |made| format!("{}\n", made.invite));
+        InviteCommand::Make { ttl } => {
+            let created = directory.make_invite(Some(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX))).await?;
+            session.out.result(&created, |created| format!("{}\n", created.invite));
             if session.out.shows_progress() {
                 Output::note(format_args!(
                     "Send this invitation to the new user. It creates one account and expires at {}.\n\
                      They can enter it on the sign-up page, or run:\n  {} signup USERNAME --invite {}",
-                    made.expires_at,
+                    created.expires_at,
                     super::users::command_for_others(&directory).await,
-                    made.invite
+                    created.invite
                 ));
             }
         }
-        Command::Ls => session.out.answer(&directory.invites().await?, describe),
-        Command::Revoke { id } => {
+        InviteCommand::Ls => session.out.result(&directory.invites().await?, describe),
+        InviteCommand::Revoke { id } => {
             directory.revoke_invite(&id).await?;
-            session.out.answer(&serde_json::json!({}), |_| String::new());
+            session.out.result(&serde_json::json!({}), |_| String::new());
         }
     }
     Ok(())
 }
 
-fn describe(invites: &Invites) -> String {
-    let mut table = Table::with_titles(&[], &["ID", "CREATED BY", "EXPIRES"]);
+fn describe(invites: &InviteList) -> String {
+    let mut table = TextTable::with_titles(&[], &["ID", "CREATED BY", "EXPIRES"]);
     for invite in &invites.invites {
         table.row(vec![invite.invite_id.clone(), invite.made_by.clone(), invite.expires_at.clone()]);
     }

@@ -5,12 +5,12 @@ use serde::Serialize;
 
 use super::secret::SecretArgs;
 use crate::error::CliError;
-use crate::session::{Session, parse_duration};
+use crate::session::{CliSession, parse_duration};
 use ringmaster_domain::{ServerUuid, TokenId};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::admin::JoinTokenAsked;
+use ringmaster_protocol::admin::JoinTokenRequest;
 use ringmaster_protocol::api;
-use ringmaster_protocol::join::{JoinToken, SignedToken};
+use ringmaster_protocol::join::{JoinToken, SignedJoinToken};
 use ringmaster_trust::CertificateAuthority;
 
 /// Create a token that lets one new file server join the cluster
@@ -19,7 +19,7 @@ use ringmaster_trust::CertificateAuthority;
 /// in a file that only the file server's user can read, and set `cluster.join_token_file` to that file. The file can
 /// be deleted once the server has joined. Until it expires, the token also admits further disks of that server.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct JoinTokenArgs {
     #[command(flatten)]
     secret: SecretArgs,
     /// How long the token is valid, up to 30 days
@@ -34,18 +34,18 @@ pub(crate) struct Args {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct JoinTokenOutput<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
-    token: Option<&'a SignedToken>,
+    token: Option<&'a SignedJoinToken>,
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<&'a Path>,
     expires_at: &'a str,
 }
 
-const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);
+const MAX_TTL: Duration = Duration::from_secs(30 * 24 * 3600);
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
-    if !(Duration::from_secs(1)..=LONGEST).contains(&args.ttl) {
+pub(super) async fn run(args: JoinTokenArgs, session: &CliSession) -> Result<(), CliError> {
+    if !(Duration::from_secs(1)..=MAX_TTL).contains(&args.ttl) {
         return Err(CliError::usage("--ttl must be between 1 second and 30 days"));
     }
     let ttl_ms = u64::try_from(args.ttl.as_millis()).unwrap_or(u64::MAX);
@@ -56,20 +56,20 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
             let ends_ms = clock.wall_ms().saturating_add(ttl_ms);
             let authority = CertificateAuthority::new(secret)?.public();
             let token = JoinToken { authority, id: TokenId(clock.random_u128()), ends_ms, replaces: args.replace };
-            (token.sign(secret), api::time(ringmaster_domain::WallTime(ends_ms)))
+            (token.sign(secret), api::format_time(ringmaster_domain::WallTime(ends_ms)))
         }
         None => {
-            let asked = JoinTokenAsked { ttl_ms: Some(ttl_ms), replace: args.replace };
-            let made = session.directory()?.join_token(&asked).await?;
-            (made.token, made.expires_at)
+            let request = JoinTokenRequest { ttl_ms: Some(ttl_ms), replace: args.replace };
+            let response = session.directory()?.join_token(&request).await?;
+            (response.token, response.expires_at)
         }
     };
     if let Some(file) = &args.out {
         super::secret::write(file, token.as_str().as_bytes())?;
     }
     let shown = args.out.is_none().then_some(&token);
-    let report = Report { token: shown, file: args.out.as_deref(), expires_at: &expires_at };
-    session.out.answer(&report, |_| match &args.out {
+    let report = JoinTokenOutput { token: shown, file: args.out.as_deref(), expires_at: &expires_at };
+    session.out.result(&report, |_| match &args.out {
         Some(file) => format!("{}: a join token for one file server, valid until {expires_at}\n", file.display()),
         None => format!("{}\n", token.as_str()),
     });

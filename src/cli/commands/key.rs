@@ -5,16 +5,16 @@ use super::link;
 use crate::error::{CliError, if_not_found};
 use crate::output::Output;
 use crate::password::{read_secret_file, warn_about_short_secret};
-use crate::remote::Remote;
-use crate::session::{Session, parse_duration};
-use crate::table::Table;
-use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::keys::{KeyDetails, KeyList, KeyRequest, MakeKey};
+use crate::remote::RemoteArg;
+use crate::session::{CliSession, parse_duration};
+use crate::table::TextTable;
+use ringmaster_protocol::api::FileSelector;
+use ringmaster_protocol::keys::{CreateKeyRequest, KeyDetails, KeyList, KeyRequest};
 use ringmaster_protocol::links::LinkInfo;
 use ringmaster_protocol::sharing::SharePermission;
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum KeyCommand {
     /// Create an access key and print it; the secret key is shown only once
     ///
     /// The key works with S3, and with WebDAV and the HTTP API as username (access key) and password (secret key). It
@@ -25,7 +25,7 @@ pub(crate) enum Command {
         name: String,
         /// Limit the key to this file or directory; by default it can access everything that you can
         #[arg(value_name = "REMOTE")]
-        bound_to: Option<Remote>,
+        bound_to: Option<RemoteArg>,
         /// Allow only reading
         #[arg(long)]
         read_only: bool,
@@ -53,23 +53,32 @@ pub(crate) enum Command {
     },
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: KeyCommand, session: &CliSession) -> Result<(), CliError> {
     let node = session.directory()?;
     match command {
-        Command::Make { name, bound_to, read_only, ttl, manage, access_key, secret_key_file } => {
-            let FileName { file_id, path, owner } = bound_to.map(|entry| entry.name()).unwrap_or_default();
+        KeyCommand::Make { name, bound_to, read_only, ttl, manage, access_key, secret_key_file } => {
+            let FileSelector { file_id, path, owner } = bound_to.map(|entry| entry.name()).unwrap_or_default();
             let permission = if read_only { SharePermission::Read } else { SharePermission::Write };
-            let expires_at = ttl.map(link::end_of);
-            let key = MakeKey { name, file_id, path, owner, permission, expires_at, password: None, downloads: None };
+            let expires_at = ttl.map(link::expiry_after);
+            let key = CreateKeyRequest {
+                name,
+                file_id,
+                path,
+                owner,
+                permission,
+                expires_at,
+                password: None,
+                downloads: None,
+            };
             let mut request = KeyRequest::from(key);
             (request.manage, request.access_key) = (manage, access_key);
             request.secret_key = secret_key_file.as_deref().map(read_secret_file).transpose()?;
-            let made = node.create_key(&request).await?;
+            let created = node.create_key(&request).await?;
             request.secret_key.as_deref().into_iter().for_each(warn_about_short_secret);
             let is_generated = request.secret_key.is_none();
-            session.out.answer(&made, |made| {
-                let secret = if is_generated { format!("secret key: {}\n", made.secret_key) } else { String::new() };
-                format!("access key: {}\n{secret}", made.access_key)
+            session.out.result(&created, |created| {
+                let secret = if is_generated { format!("secret key: {}\n", created.secret_key) } else { String::new() };
+                format!("access key: {}\n{secret}", created.access_key)
             });
             // The key has already been created, so failing to fetch the endpoint is not an error.
             if session.out.shows_progress()
@@ -84,42 +93,42 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
                 }
             }
         }
-        Command::Ls => {
+        KeyCommand::Ls => {
             let keys = node.list_keys().await?;
             let has_writers = keys.keys.iter().any(|details| details.key.permission == SharePermission::Write);
             let links = if has_writers && !session.out.json { link::list(&node, None).await? } else { Vec::new() };
-            session.out.answer(&keys, |keys| describe(keys, &links));
+            session.out.result(&keys, |keys| describe(keys, &links));
         }
-        Command::Revoke { access_key } => {
+        KeyCommand::Revoke { access_key } => {
             node.revoke_key(&access_key).await.map_err(if_not_found("`ringmaster key ls` lists your access keys"))?;
-            session.out.answer(&serde_json::json!({}), |_| String::new());
+            session.out.result(&serde_json::json!({}), |_| String::new());
         }
     }
     Ok(())
 }
 
-fn may(KeyDetails { key, manage, .. }: &KeyDetails, links: &[LinkInfo]) -> String {
+fn access(KeyDetails { key, manage, .. }: &KeyDetails, links: &[LinkInfo]) -> String {
     if let Some(link) = links.iter().find(|link| link.access_key == key.access_key && link.uploads.is_some()) {
         return link::access(link);
     }
-    let mut may = if key.permission == SharePermission::Write { "write" } else { "read" }.to_owned();
+    let mut access = if key.permission == SharePermission::Write { "write" } else { "read" }.to_owned();
     if *manage {
-        may.push_str(", manage");
+        access.push_str(", manage");
     }
     if key.password {
-        may.push_str(", with a password");
+        access.push_str(", with a password");
     }
-    if let Some(most) = key.downloads {
-        may.push_str(&format!(", {} of {most} downloads", key.downloaded));
+    if let Some(limit) = key.downloads {
+        access.push_str(&format!(", {} of {limit} downloads", key.downloaded));
     }
-    may
+    access
 }
 
 fn describe(keys: &KeyList, links: &[LinkInfo]) -> String {
-    let mut table = Table::with_titles(&[], &["ACCESS KEY", "NAME", "ACCESS", "SCOPE", "LAST USED", "EXPIRES"]);
+    let mut table = TextTable::with_titles(&[], &["ACCESS KEY", "NAME", "ACCESS", "SCOPE", "LAST USED", "EXPIRES"]);
     for details in &keys.keys {
         let key = &details.key;
-        let place = match (&key.path, key.file_id) {
+        let scope = match (&key.path, key.file_id) {
             (Some(path), _) => key.owner.as_ref().map_or_else(|| path.clone(), |owner| format!("{owner}:{path}")),
             (None, Some(_)) => "(inaccessible)".to_owned(),
             (None, None) => "all files".to_owned(),
@@ -127,8 +136,8 @@ fn describe(keys: &KeyList, links: &[LinkInfo]) -> String {
         table.row(vec![
             key.access_key.clone(),
             key.name.clone(),
-            may(details, links),
-            place,
+            access(details, links),
+            scope,
             key.seen_at.as_ref().map_or("never", |seen| seen.split('T').next().unwrap_or(seen)).to_owned(),
             key.expires_at.clone().unwrap_or_default(),
         ]);

@@ -6,22 +6,22 @@ use url::Url;
 use crate::error::{CliError, if_not_found};
 use crate::output::Output;
 use crate::password::new_password;
-use crate::remote::Remote;
-use crate::session::{Session, parse_duration};
-use crate::table::{Table, human_size};
-use ringmaster_client::Directory;
+use crate::remote::RemoteArg;
+use crate::session::{CliSession, parse_duration};
+use crate::table::{TextTable, human_size};
+use ringmaster_client::DirectoryClient;
 use ringmaster_config::parse_size;
 use ringmaster_domain::WallTime;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::api::{FileName, time};
-use ringmaster_protocol::keys::{MakeKey, key_of};
-use ringmaster_protocol::links::{LinkInfo, MakeUploadLink};
+use ringmaster_protocol::api::{FileSelector, format_time};
+use ringmaster_protocol::keys::{CreateKeyRequest, decode_link};
+use ringmaster_protocol::links::{CreateUploadLinkRequest, LinkInfo};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sharing::SharePermission;
 
 /// The limit for the name of an access key, in bytes.
-const LONGEST_NAME: usize = 64;
-const FORMS: &str = "use `ringmaster link REMOTE`, `ringmaster link --list` or `ringmaster link --revoke URL`";
+const MAX_NAME_BYTES: usize = 64;
+const USAGE_HINT: &str = "use `ringmaster link REMOTE`, `ringmaster link --list` or `ringmaster link --revoke URL`";
 
 /// Create, list or revoke public links
 ///
@@ -33,7 +33,7 @@ const FORMS: &str = "use `ringmaster link REMOTE`, `ringmaster link --list` or `
 #[command(override_usage = "ringmaster link [OPTIONS] <REMOTE>
        ringmaster link --list [REMOTE]
        ringmaster link --revoke <URL|ID>")]
-pub(crate) struct Args {
+pub(crate) struct LinkArgs {
     /// File or directory to link to
     // This is a verb if `operand` follows. Clap subcommands would capture paths such as `list`.
     #[arg(value_name = "REMOTE", required_unless_present_any = ["list", "revoke"])]
@@ -48,11 +48,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "URL|ID", value_parser = parse_id, conflicts_with_all = ["first", "list"])]
     revoke: Option<String>,
     #[command(flatten)]
-    options: Options,
+    options: LinkCreateArgs,
 }
 
 #[derive(Debug, Default, PartialEq, clap::Args)]
-struct Options {
+struct LinkCreateArgs {
     /// How long the link is valid; by default, until it is revoked
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     ttl: Option<Duration>,
@@ -74,100 +74,108 @@ struct Options {
     max_size: Option<u64>,
 }
 
-enum Action {
-    Create(Remote),
-    List(Option<Remote>),
+enum LinkAction {
+    Create(RemoteArg),
+    List(Option<RemoteArg>),
     Revoke(String),
 }
 
-impl Args {
-    fn action(&self) -> Result<Action, CliError> {
+impl LinkArgs {
+    fn action(&self) -> Result<LinkAction, CliError> {
         let action = match (&self.revoke, self.first.as_deref(), self.operand.as_deref()) {
-            (Some(id), ..) => Action::Revoke(id.clone()),
-            (None, None, _) => Action::List(None),
-            (None, Some(path), None) if self.list => Action::List(Some(Remote::argument(path)?)),
+            (Some(id), ..) => LinkAction::Revoke(id.clone()),
+            (None, None, _) => LinkAction::List(None),
+            (None, Some(path), None) if self.list => LinkAction::List(Some(RemoteArg::argument(path)?)),
             (None, Some(path), None) | (None, Some("create" | "add" | "make"), Some(path)) => {
-                return Remote::argument(path).map(Action::Create);
+                return RemoteArg::argument(path).map(LinkAction::Create);
             }
-            (None, Some("list" | "ls" | "show"), Some(path)) => Action::List(Some(Remote::argument(path)?)),
+            (None, Some("list" | "ls" | "show"), Some(path)) => LinkAction::List(Some(RemoteArg::argument(path)?)),
             (None, Some("revoke" | "rm" | "remove" | "delete"), Some(link)) => {
-                Action::Revoke(parse_id(link).map_err(CliError::usage)?)
+                LinkAction::Revoke(parse_id(link).map_err(CliError::usage)?)
             }
             (None, Some(_), Some(extra)) => {
-                return Err(CliError::usage(format!("unexpected argument {extra:?}")).hint(FORMS));
+                return Err(CliError::usage(format!("unexpected argument {extra:?}")).hint(USAGE_HINT));
             }
         };
-        if self.options != Options::default() {
-            return Err(CliError::usage("these options apply only to creating a link").hint(FORMS));
+        if self.options != LinkCreateArgs::default() {
+            return Err(CliError::usage("these options apply only to creating a link").hint(USAGE_HINT));
         }
         Ok(action)
     }
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: LinkArgs, session: &CliSession) -> Result<(), CliError> {
     let action = args.action()?;
     let directory = session.directory()?;
     match action {
-        Action::Create(file) => {
+        LinkAction::Create(file) => {
             let is_bare_word = args.operand.is_none() && args.first.is_some_and(|word| !word.contains(['/', ':']));
             let created = create(&directory, &file, args.options, session).await;
-            created
-                .map_err(|error| if is_bare_word && error.is(Code::NotFound) { error.hint(FORMS) } else { error })?;
+            created.map_err(
+                |error| if is_bare_word && error.is(Code::NotFound) { error.hint(USAGE_HINT) } else { error },
+            )?;
         }
-        Action::List(file) => {
+        LinkAction::List(file) => {
             let links =
-                directory.links(file.as_ref().map(Remote::name).as_ref()).await.map_err(|error| match &file {
+                directory.links(file.as_ref().map(RemoteArg::name).as_ref()).await.map_err(|error| match &file {
                     Some(file) => CliError::from(error).about(file),
                     None => error.into(),
                 })?;
             let base = directory.public_url().await?;
-            session.out.answer(&links, |links| describe(&links.links, &base));
+            session.out.result(&links, |links| describe(&links.links, &base));
         }
-        Action::Revoke(id) => {
+        LinkAction::Revoke(id) => {
             directory.revoke_key(&id).await.map_err(if_not_found("`ringmaster link --list` lists your links"))?;
-            session.out.answer(&json!({}), |_| String::new());
+            session.out.result(&json!({}), |_| String::new());
         }
     }
     Ok(())
 }
 
-async fn create(directory: &Directory, file: &Remote, options: Options, session: &Session) -> Result<(), CliError> {
+async fn create(
+    directory: &DirectoryClient,
+    file: &RemoteArg,
+    options: LinkCreateArgs,
+    session: &CliSession,
+) -> Result<(), CliError> {
     let mut name = format!("{}link to {file}", if options.upload_only { "upload " } else { "" });
-    name.truncate(name.floor_char_boundary(LONGEST_NAME));
+    name.truncate(name.floor_char_boundary(MAX_NAME_BYTES));
     let password = match options.password {
-        Some(asked) if asked.is_empty() => Some(new_password("Link password").await?),
+        Some(value) if value.is_empty() => Some(new_password("Link password").await?),
         given => given,
     };
-    let expires_at = options.ttl.map(end_of);
-    let made = if options.upload_only {
-        let mut make = MakeUploadLink::new(name, file.name());
-        (make.expires_at, make.password) = (expires_at, password);
-        (make.max_files, make.max_bytes) = (options.max_files, options.max_size);
-        directory.make_upload_link(&make).await
+    let expires_at = options.ttl.map(expiry_after);
+    let created = if options.upload_only {
+        let mut request = CreateUploadLinkRequest::new(name, file.name());
+        (request.expires_at, request.password) = (expires_at, password);
+        (request.max_files, request.max_bytes) = (options.max_files, options.max_size);
+        directory.make_upload_link(&request).await
     } else {
-        let FileName { file_id, path, owner } = file.name();
+        let FileSelector { file_id, path, owner } = file.name();
         let (permission, downloads) = (SharePermission::Read, options.downloads);
-        directory.make_key(&MakeKey { name, file_id, path, owner, permission, expires_at, password, downloads }).await
+        directory
+            .make_key(&CreateKeyRequest { name, file_id, path, owner, permission, expires_at, password, downloads })
+            .await
     };
-    let made = made.map_err(|error| CliError::from(error).about(file))?;
-    let Some(link) = &made.link else {
+    let created = created.map_err(|error| CliError::from(error).about(file))?;
+    let Some(link) = &created.link else {
         return Err(CliError::refused("the server created an access key but no link: it may run an older release"));
     };
     let url = directory.public_url().await?.join(link).map_err(|error| CliError::usage(error.to_string()))?;
-    session.out.answer(&json!({"url": url.as_str(), "expires_at": made.expires_at}), |_| format!("{url}\n"));
+    session.out.result(&json!({"url": url.as_str(), "expires_at": created.expires_at}), |_| format!("{url}\n"));
     Ok(())
 }
 
 /// The expiry time of a link or an access key that is created now, in RFC 3339.
-pub(super) fn end_of(ttl: Duration) -> String {
+pub(super) fn expiry_after(ttl: Duration) -> String {
     let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-    time(WallTime(SharedClock::system().wall_ms().saturating_add(ttl_ms)))
+    format_time(WallTime(SharedClock::system().wall_ms().saturating_add(ttl_ms)))
 }
 
 /// The access key of a link, from its URL or as given.
 fn parse_id(text: &str) -> Result<String, String> {
     let id = match text.split_once("/link/") {
-        Some((_, rest)) => rest.split(['/', '?', '#']).next().and_then(key_of).map(|(key, _)| key.to_string()),
+        Some((_, rest)) => rest.split(['/', '?', '#']).next().and_then(decode_link).map(|(key, _)| key.to_string()),
         None => {
             Some(text.to_owned()).filter(|id| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric()))
         }
@@ -177,11 +185,11 @@ fn parse_id(text: &str) -> Result<String, String> {
 
 /// Lists links to supplement another listing. A node of an older release lacks the route, which yields an empty list
 /// and at most a note.
-pub(super) async fn list(directory: &Directory, of: Option<&FileName>) -> Result<Vec<LinkInfo>, CliError> {
-    match directory.links(of).await {
+pub(super) async fn list(directory: &DirectoryClient, file: Option<&FileSelector>) -> Result<Vec<LinkInfo>, CliError> {
+    match directory.links(file).await {
         Ok(links) => Ok(links.links),
         Err(error) if error.code() == Some(Code::NotFound) => {
-            if of.is_some() {
+            if file.is_some() {
                 Output::note("note: this node cannot list public links: see `ringmaster key list`");
             }
             Ok(Vec::new())
@@ -208,7 +216,7 @@ pub(super) fn url(link: &LinkInfo, base: &Url) -> String {
 }
 
 fn describe(links: &[LinkInfo], base: &Url) -> String {
-    let mut table = Table::with_titles(&[], &["ID", "PATH", "ACCESS", "EXPIRES", "URL"]);
+    let mut table = TextTable::with_titles(&[], &["ID", "PATH", "ACCESS", "EXPIRES", "URL"]);
     for link in links {
         table.row(vec![
             link.access_key.clone(),

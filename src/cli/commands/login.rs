@@ -1,20 +1,20 @@
-use crate::credentials::{CredentialsFile, Login, VERSION};
+use crate::credentials::{CredentialsFile, SavedLogin, VERSION};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::password::PasswordArgs;
-use crate::session::{LEAVE_TIMEOUT, MEMBERS_TIMEOUT, Session};
-use ringmaster_client::Directory;
+use crate::session::{CLEANUP_TIMEOUT, CliSession, MEMBERS_TIMEOUT};
+use ringmaster_client::DirectoryClient;
 use ringmaster_protocol::problem::Code;
 
 /// Log in and save the session for later commands
 ///
-/// The token is saved in ringmaster/credentials.json under $XDG_CONFIG_HOME or ~/.config, readable only by you.
-/// The cluster's nodes are saved with it, so commands fail over between them. Commands without a URL use the last login.
+/// The token is saved in ringmaster/credentials.json under $XDG_CONFIG_HOME or ~/.config, readable only by you. The
+/// cluster's nodes are saved with it, so commands fail over between them. Commands without a URL use the last login.
 ///
 /// RINGMASTER_TOKEN overrides the saved login. With --profile NAME, the login is saved under that name; select it with
 /// the same option or with RINGMASTER_PROFILE.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct LoginArgs {
     /// The name of your account
     username: String,
     #[command(flatten)]
@@ -29,33 +29,33 @@ pub(crate) struct Args {
 
 /// Returns a client for a command that sends a password. If the user has named no cluster, prints which one receives
 /// the password.
-pub(super) fn anonymous(session: &Session, action: &str) -> Result<Directory, CliError> {
-    let is_named = session.has_urls();
+pub(super) fn anonymous(session: &CliSession, action: &str) -> Result<DirectoryClient, CliError> {
+    let has_urls = session.has_urls();
     let directory = session.anonymous()?;
-    if let Some(url) = session.urls().first().filter(|_| !is_named && session.out.shows_progress()) {
+    if let Some(url) = session.urls().first().filter(|_| !has_urls && session.out.shows_progress()) {
         Output::note(format_args!("note: {action} {}", url.as_str().trim_end_matches('/')));
     }
     Ok(directory)
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
-    let is_named = session.has_urls();
+pub(super) async fn run(args: LoginArgs, session: &CliSession) -> Result<(), CliError> {
+    let has_urls = session.has_urls();
     let directory = anonymous(session, "logging in to")?;
-    let file = CredentialsFile::of_user()?;
-    file.must_be_usable()?;
+    let file = CredentialsFile::for_user()?;
+    file.check_usable()?;
     let ca_file = session.ca_file()?;
     let password = args.password.password(args.code.is_some()).await?;
-    let opened = match &args.code {
+    let response = match &args.code {
         Some(code) => directory.login_by_code(&args.username, code, password).await,
         None => directory.login(&args.username, &password).await,
     };
-    let login = match opened.map_err(CliError::from) {
+    let login = match response.map_err(CliError::from) {
         // The default hint for this error is to log in, which would not help here.
         Err(error) if error.is(Code::Unauthenticated) => return Err(error.without_hints()),
         result => result?,
     };
     let directory = directory.with_token(Some(login.token.clone()))?;
-    let kept = Login {
+    let saved = SavedLogin {
         version: VERSION,
         profile: session.profile().map(str::to_owned),
         urls: session.urls().to_vec(),
@@ -65,23 +65,23 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         ca_file,
         cluster: directory.current_cluster(MEMBERS_TIMEOUT).await,
     };
-    if let Err(error) = file.save(kept) {
+    if let Err(error) = file.save(saved) {
         // The token could not be saved, so end its session.
-        drop(tokio::time::timeout(LEAVE_TIMEOUT, directory.logout()).await);
+        drop(tokio::time::timeout(CLEANUP_TIMEOUT, directory.logout()).await);
         return Err(error);
     }
-    if !is_named && session.profile().is_none() {
+    if !has_urls && session.profile().is_none() {
         for token in crate::default_url::superseded(session.urls(), &file.all()?) {
             file.forget(token)?;
         }
     }
     if args.print_token {
-        session.out.answer(&login, |login| format!("{}\n", login.token));
+        session.out.result(&login, |login| format!("{}\n", login.token));
     } else {
-        let shown = serde_json::json!({ "user_id": login.user_id, "expires_at": login.expires_at });
-        session.out.done(&shown, |_| format!("logged in as {} until {}\n", args.username, login.expires_at));
+        let output = serde_json::json!({ "user_id": login.user_id, "expires_at": login.expires_at });
+        session.out.success(&output, |_| format!("logged in as {} until {}\n", args.username, login.expires_at));
     }
-    if session.token_of_environment().is_some() {
+    if session.env_token().is_some() {
         Output::note("note: commands use RINGMASTER_TOKEN; unset it to use this login");
     }
     Ok(())

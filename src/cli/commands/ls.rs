@@ -3,22 +3,22 @@ use std::borrow::Cow;
 use clap::ArgAction;
 
 use super::stat::permission;
-use crate::error::{CliError, Exit};
-use crate::remote::{Remote, modified};
-use crate::session::Session;
-use crate::table::{Table, short_size};
-use ringmaster_client::{Directory, Page};
-use ringmaster_protocol::api::{Kind, PermissionName, Stat};
-use ringmaster_protocol::buckets::{MarkedListing, MarkedStat};
-use ringmaster_protocol::shown::shown;
+use crate::error::{CliError, CliExitCode};
+use crate::remote::{RemoteArg, modified};
+use crate::session::CliSession;
+use crate::table::{TextTable, short_size};
+use ringmaster_client::{DirectoryClient, PageOptions};
+use ringmaster_protocol::api::{EntryInfo, EntryKindName, PermissionName};
+use ringmaster_protocol::buckets::{EntryInfoWithAcl, EntryListWithAcl};
+use ringmaster_protocol::escape::escape_name;
 
 /// List a directory, or every file that you can access
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
-pub(crate) struct Args {
+pub(crate) struct LsArgs {
     /// Directory or file to list
     #[arg(value_name = "REMOTE", default_value = "/")]
-    at: Remote,
+    at: RemoteArg,
     /// List all your files and those shared with you; REMOTE is then a path prefix
     #[arg(short, long)]
     all: bool,
@@ -35,24 +35,24 @@ pub(crate) struct Args {
 
 // For commands that do nothing but list. A doc comment here would replace their help.
 #[derive(Debug, clap::Subcommand)]
-pub(super) enum OnlyList {
+pub(super) enum ListOnlyCommand {
     /// List the entries (the default)
     #[command(visible_alias = "ls")]
     List,
 }
 
 /// Prints pages as they arrive, because a listing may not fit in memory. Columns are aligned within a page.
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: LsArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let prefix = prefix(&args)?;
-    let mut page = Page::default();
+    let mut page = PageOptions::default();
     loop {
         let listing = if args.all {
             directory.marked_all(prefix.as_deref(), &page).await?
         } else {
             list(&directory, &args.at, &page).await?
         };
-        session.out.answer(&listing, |listing| describe(&args, listing));
+        session.out.result(&listing, |listing| describe(&args, listing));
         match listing.next_cursor {
             Some(cursor) if !session.out.is_closed() => page.cursor = Some(cursor),
             _ => return Ok(()),
@@ -61,9 +61,9 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 }
 
 /// Returns the path prefix for `--all`, or `None` for the root.
-fn prefix(args: &Args) -> Result<Option<String>, CliError> {
+fn prefix(args: &LsArgs) -> Result<Option<String>, CliError> {
     match &args.at {
-        Remote::Place { place, slash } if place.owner.is_none() => {
+        RemoteArg::Path { place, slash } if place.owner.is_none() => {
             let slash = if *slash { "/" } else { "" };
             Ok((!place.path.is_root()).then(|| format!("{}{slash}", place.path)))
         }
@@ -72,12 +72,14 @@ fn prefix(args: &Args) -> Result<Option<String>, CliError> {
     }
 }
 
-async fn list(directory: &Directory, at: &Remote, page: &Page) -> Result<MarkedListing, CliError> {
+async fn list(directory: &DirectoryClient, at: &RemoteArg, page: &PageOptions) -> Result<EntryListWithAcl, CliError> {
     match directory.marked_list(&at.name(), page).await.map_err(CliError::from) {
         // Listing a file shows the file itself, as ls(1) does.
-        Err(error) if error.exit == Exit::Refused && page.cursor.is_none() => {
+        Err(error) if error.exit == CliExitCode::Refused && page.cursor.is_none() => {
             match directory.marked_stat(&at.name()).await {
-                Ok(file) if file.stat.kind == Kind::File => Ok(MarkedListing { files: vec![file], next_cursor: None }),
+                Ok(file) if file.stat.kind == EntryKindName::File => {
+                    Ok(EntryListWithAcl { files: vec![file], next_cursor: None })
+                }
                 _ => Err(error.about(at)),
             }
         }
@@ -85,12 +87,12 @@ async fn list(directory: &Directory, at: &Remote, page: &Page) -> Result<MarkedL
     }
 }
 
-fn describe(args: &Args, listing: &MarkedListing) -> String {
+fn describe(args: &LsArgs, listing: &EntryListWithAcl) -> String {
     if !args.long {
-        return listing.files.iter().map(|file| format!("{}\n", shown_name(args, &file.stat))).collect();
+        return listing.files.iter().map(|file| format!("{}\n", display_name(args, &file.stat))).collect();
     }
-    let mut table = Table::new(&[false, false, true, true]);
-    for MarkedStat { stat, public_acl } in &listing.files {
+    let mut table = TextTable::new(&[false, false, true, true]);
+    for EntryInfoWithAcl { stat, public_acl } in &listing.files {
         let size = match stat.size {
             Some(size) if args.human_readable => short_size(size),
             Some(size) => size.to_string(),
@@ -110,28 +112,28 @@ fn describe(args: &Args, listing: &MarkedListing) -> String {
             size,
             modified(stat).to_owned(),
             marks.to_owned(),
-            shown_name(args, stat),
+            display_name(args, stat),
         ]);
     }
     table.render()
 }
 
 /// Returns the base name in a directory listing, and the qualified path with `--all`.
-fn shown_name(args: &Args, stat: &Stat) -> String {
-    let slash = if stat.kind == Kind::Directory { "/" } else { "" };
+fn display_name(args: &LsArgs, stat: &EntryInfo) -> String {
+    let slash = if stat.kind == EntryKindName::Directory { "/" } else { "" };
     if !args.all {
-        return format!("{}{slash}", last_name(stat));
+        return format!("{}{slash}", base_name(stat));
     }
-    format!("{}{slash}", whole_name(stat))
+    format!("{}{slash}", qualified_path(stat))
 }
 
-pub(super) fn last_name(stat: &Stat) -> Cow<'_, str> {
-    shown(stat.path.rsplit('/').next().unwrap_or_default())
+pub(super) fn base_name(stat: &EntryInfo) -> Cow<'_, str> {
+    escape_name(stat.path.rsplit('/').next().unwrap_or_default())
 }
 
 /// Returns the path in the form that other commands accept, with `OWNER:` for another user's file.
-pub(super) fn whole_name(stat: &Stat) -> String {
-    let path = shown(&stat.path);
+pub(super) fn qualified_path(stat: &EntryInfo) -> String {
+    let path = escape_name(&stat.path);
     match stat.permission {
         PermissionName::Owner => path.into_owned(),
         PermissionName::Read | PermissionName::Write => format!("{}:{path}", stat.owner),

@@ -9,13 +9,13 @@ use crate::error::CliError;
 ///
 /// For example: `ringmaster manual ~/.local/share/man/man1`, then `man ringmaster-put`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct ManualArgs {
     /// Output directory; created if it does not exist
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
 
-pub(super) fn run(args: &Args) -> Result<(), CliError> {
+pub(super) fn run(args: &ManualArgs) -> Result<(), CliError> {
     let write = || {
         std::fs::create_dir_all(&args.folder)?;
         clap_mangen::generate_to(Cli::command(), &args.folder)

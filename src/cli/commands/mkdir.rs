@@ -1,25 +1,25 @@
 use crate::error::CliError;
-use crate::remote::Remote;
-use crate::session::Session;
-use ringmaster_protocol::api::Mkdir;
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use ringmaster_protocol::api::MkdirRequest;
 
 /// Create directories, including missing parents
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct MkdirArgs {
     /// Directories to create
     #[arg(required = true, value_name = "REMOTE")]
-    directories: Vec<Remote>,
+    directories: Vec<RemoteArg>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: MkdirArgs, session: &CliSession) -> Result<(), CliError> {
     let client = session.directory()?;
     for remote in &args.directories {
-        let Remote::Place { place, .. } = remote else {
+        let RemoteArg::Path { place, .. } = remote else {
             return Err(CliError::usage(format!("{remote}: a new directory needs a path, not an ID")));
         };
-        let mkdir = Mkdir { path: place.path.to_string(), owner: place.owner.clone() };
+        let mkdir = MkdirRequest { path: place.path.to_string(), owner: place.owner.clone() };
         let stat = client.mkdir(&mkdir).await.map_err(|error| CliError::from(error).about(remote))?;
-        session.out.answer(&stat, |_| String::new());
+        session.out.result(&stat, |_| String::new());
     }
     Ok(())
 }

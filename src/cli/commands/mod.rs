@@ -78,130 +78,130 @@ mod whoami;
 
 use clap::Subcommand;
 
-use super::error::{CliError, Exit};
+use super::error::{CliError, CliExitCode};
 use super::output::Output;
-use super::session::Session;
+use super::session::CliSession;
 pub(super) use mount::fstab::arguments;
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {
+pub(super) enum CliCommand {
     Serve(server_args::ServeArgs),
-    Status(status::Args),
-    Doctor(doctor::Args),
-    Signup(signup::Args),
-    Login(login::Args),
-    Logout(logout::Args),
-    Profiles(profiles::Args),
-    Whoami(whoami::Args),
-    Passwd(passwd::Args),
-    Sessions(sessions::Args),
+    Status(status::StatusArgs),
+    Doctor(doctor::DoctorArgs),
+    Signup(signup::SignupArgs),
+    Login(login::LoginArgs),
+    Logout(logout::LogoutArgs),
+    Profiles(profiles::ProfilesArgs),
+    Whoami(whoami::WhoamiArgs),
+    Passwd(passwd::PasswdArgs),
+    Sessions(sessions::SessionsArgs),
     #[command(visible_alias = "upload")]
-    Put(put::Args),
+    Put(put::PutArgs),
     #[command(visible_alias = "download")]
-    Get(get::Args),
-    Cat(cat::Args),
-    Sync(sync::Args),
-    Mount(mount::Args),
-    Changes(changes::Args),
-    Edit(edit::Args),
+    Get(get::GetArgs),
+    Cat(cat::CatArgs),
+    Sync(sync::SyncArgs),
+    Mount(mount::MountArgs),
+    Changes(changes::ChangesArgs),
+    Edit(edit::EditArgs),
     #[command(visible_alias = "list")]
-    Ls(ls::Args),
-    Tree(tree::Args),
-    Find(find::Args),
-    Stat(stat::Args),
-    Mkdir(mkdir::Args),
+    Ls(ls::LsArgs),
+    Tree(tree::TreeArgs),
+    Find(find::FindArgs),
+    Stat(stat::StatArgs),
+    Mkdir(mkdir::MkdirArgs),
     #[command(visible_alias = "move", visible_alias = "rename")]
-    Mv(mv::Args),
+    Mv(mv::MvArgs),
     #[command(visible_alias = "copy")]
-    Cp(cp::Args),
+    Cp(cp::CpArgs),
     #[command(visible_alias = "delete", visible_alias = "remove")]
-    Rm(rm::Args),
-    Trash(trash::Args),
-    Uploads(uploads::Args),
+    Rm(rm::RmArgs),
+    Trash(trash::TrashArgs),
+    Uploads(uploads::UploadsArgs),
     #[command(visible_alias = "versions")]
-    History(history::Args),
-    Retention(retention::Args),
+    History(history::HistoryArgs),
+    Retention(retention::RetentionArgs),
     /// Manage custom metadata of a file or directory
     #[command(subcommand, visible_alias = "metadata")]
-    Prop(prop::Command),
+    Prop(prop::PropCommand),
     /// Show or change the S3 settings of top-level directories
     #[command(subcommand, visible_alias = "buckets")]
-    Bucket(bucket::Command),
-    Import(Box<import::Args>),
-    Du(du::Args),
-    Share(share::Args),
-    Unshare(unshare::Args),
-    Shares(shares::Args),
-    Leave(leave::Args),
-    Link(link::Args),
-    Lock(lock::Args),
-    Renew(renew::Args),
-    Unlock(unlock::Args),
-    Locks(locks::Args),
+    Bucket(bucket::BucketCommand),
+    Import(Box<import::ImportArgs>),
+    Du(du::DuArgs),
+    Share(share::ShareArgs),
+    Unshare(unshare::UnshareArgs),
+    Shares(shares::SharesArgs),
+    Leave(leave::LeaveArgs),
+    Link(link::LinkArgs),
+    Lock(lock::LockArgs),
+    Renew(renew::RenewArgs),
+    Unlock(unlock::UnlockArgs),
+    Locks(locks::LocksArgs),
     /// Show, add or remove directory nodes
     #[command(subcommand)]
-    Cluster(cluster::Command),
+    Cluster(cluster::ClusterCommand),
     /// Show, drain or remove file servers
     #[command(subcommand, visible_alias = "servers")]
-    Ring(ring::Command),
-    Watch(watch::Args),
+    Ring(ring::RingCommand),
+    Watch(watch::WatchArgs),
     /// Show the repair of files that have too few copies
     #[command(subcommand)]
-    Replication(replication::Command),
+    Replication(replication::ReplicationCommand),
     /// Show which failures the cluster survives now, and what to do
     Health,
     /// Stop or resume the deletion of stored data
     #[command(subcommand)]
-    SafeMode(safe_mode::Command),
+    SafeMode(safe_mode::SafeModeCommand),
     #[command(visible_alias = "user")]
-    Users(users::Args),
+    Users(users::UsersArgs),
     #[command(visible_alias = "group")]
-    Groups(groups::Args),
-    Audit(audit::Args),
+    Groups(groups::GroupsArgs),
+    Audit(audit::AuditArgs),
     /// Manage invitations to sign up
     #[command(subcommand, visible_alias = "invites")]
-    Invite(invite::Command),
+    Invite(invite::InviteCommand),
     /// Manage access keys for S3, WebDAV and scripts
     #[command(subcommand, visible_alias = "keys")]
-    Key(key::Command),
+    Key(key::KeyCommand),
     #[command(
         visible_alias = "rotate-secret",
         about = "Rotate the cluster secret (for access keys, see `key`)",
         after_help = "This command does not manage access keys: see `ringmaster key`."
     )]
-    KeyRotate(key_rotate::Args),
-    Quota(quota::Args),
-    JoinToken(join_token::Args),
-    Certificate(certificate::Args),
-    Backup(backup::Args),
+    KeyRotate(key_rotate::KeyRotateArgs),
+    Quota(quota::QuotaArgs),
+    JoinToken(join_token::JoinTokenArgs),
+    Certificate(certificate::CertificateArgs),
+    Backup(backup::BackupArgs),
     #[command(
         visible_alias = "restore-backup",
         about = "Restore a whole cluster (for one file, see `trash` and `history`)",
         after_help = "This command does not restore single files. For a deleted file, use `ringmaster trash restore`; \
                       for an earlier version, use `ringmaster history PATH --restore VERSION`."
     )]
-    Restore(restore::Args),
-    Verify(verify::Args),
+    Restore(restore::RestoreArgs),
+    Verify(verify::VerifyArgs),
     /// List, refill or write off files that have no usable copy (admins)
     #[command(subcommand)]
-    Lost(lost::Command),
-    ReleaseSegment(release_segment::Args),
-    Upgrade(upgrade::Args),
-    Bench(bench::Args),
+    Lost(lost::LostCommand),
+    ReleaseSegment(release_segment::ReleaseSegmentArgs),
+    Upgrade(upgrade::UpgradeArgs),
+    Bench(bench::BenchArgs),
     /// Show or change cluster-wide settings
     #[command(subcommand, visible_alias = "settings")]
-    Policy(policy::Command),
-    SetupCode(setup_code::Args),
-    AdminReset(admin_reset::Args),
-    Completions(completions::Args),
-    Manual(manual::Args),
+    Policy(policy::PolicyCommand),
+    SetupCode(setup_code::SetupCodeArgs),
+    AdminReset(admin_reset::AdminResetArgs),
+    Completions(completions::CompletionsArgs),
+    Manual(manual::ManualArgs),
     /// Run a directory node
     Directory(server_args::ConfigArgs),
     /// Run a file server
     Fileserver(server_args::ConfigArgs),
 }
 
-impl Command {
+impl CliCommand {
     /// Servers and mounts handle termination signals themselves.
     pub(super) const fn is_server(&self) -> bool {
         matches!(self, Self::Serve(_) | Self::Directory(_) | Self::Fileserver(_) | Self::Mount(_))
@@ -211,7 +211,7 @@ impl Command {
         matches!(self, Self::Status(_) | Self::Doctor(_))
     }
 
-    pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
+    pub(super) async fn run(self, session: &CliSession) -> Result<(), CliError> {
         match self {
             Self::Status(args) => status::run(args, session).await,
             Self::Doctor(args) => doctor::run(args, session).await,
@@ -304,19 +304,19 @@ impl Command {
 
 /// Counts the errors of a command that continues after an item fails.
 #[derive(Debug, Default)]
-struct Tally {
-    worst: Option<Exit>,
+struct ErrorTally {
+    worst: Option<CliExitCode>,
     errors: usize,
 }
 
-impl Tally {
+impl ErrorTally {
     /// Reports an error and returns whether the command may continue. If the cluster is unavailable, the remaining
     /// items would only time out too.
-    fn goes_on_after(&mut self, out: &Output, error: &CliError) -> bool {
+    fn continues_after(&mut self, out: &Output, error: &CliError) -> bool {
         Output::error(out.json, error);
         self.errors += 1;
         self.worst = self.worst.max(Some(error.exit));
-        error.exit < Exit::Unavailable
+        error.exit < CliExitCode::Unavailable
     }
 
     fn result(&self) -> Result<(), CliError> {

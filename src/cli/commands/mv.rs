@@ -2,13 +2,13 @@
 
 pub(super) mod operands;
 
-use super::Tally;
+use super::ErrorTally;
 use crate::error::CliError;
-use crate::remote::{Place, Remote};
-use crate::session::Session;
-use operands::{Operands, Target, blame, stat_of};
-use ringmaster_client::Directory;
-use ringmaster_protocol::api::{Move, PermissionName, Stat};
+use crate::remote::{RemoteArg, RemotePath};
+use crate::session::CliSession;
+use operands::{MoveDestination, MoveOperands, add_path_context, stat_of};
+use ringmaster_client::DirectoryClient;
+use ringmaster_protocol::api::{EntryInfo, MoveRequest, PermissionName};
 
 /// Move or rename files and directories
 ///
@@ -16,15 +16,15 @@ use ringmaster_protocol::api::{Move, PermissionName, Stat};
 /// overwritten.
 #[derive(Debug, clap::Args)]
 #[command(override_usage = "ringmaster mv [OPTIONS] <FROM>... <TO>")]
-pub(crate) struct Args {
+pub(crate) struct MvArgs {
     #[command(flatten)]
-    operands: Operands,
+    operands: MoveOperands,
     #[command(flatten)]
-    locks: Locks,
+    locks: MvLockArgs,
 }
 
 #[derive(Debug, clap::Args)]
-struct Locks {
+struct MvLockArgs {
     /// Override other users' locks on files that you own
     #[arg(long)]
     break_locks: bool,
@@ -33,31 +33,36 @@ struct Locks {
     lock_token: Option<String>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: MvArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let (sources, target) = args.operands.resolve(&directory).await?;
-    let mut tally = Tally::default();
+    let mut tally = ErrorTally::default();
     for source in &sources {
         match move_source(&directory, source, &target, &args.locks).await {
-            Ok(stat) => session.out.answer(&stat, |_| String::new()),
+            Ok(stat) => session.out.result(&stat, |_| String::new()),
             Err(error) if sources.len() == 1 => return Err(error),
-            Err(error) if tally.goes_on_after(&session.out, &error) => {}
+            Err(error) if tally.continues_after(&session.out, &error) => {}
             Err(_) => break,
         }
     }
     tally.result()
 }
 
-async fn move_source(directory: &Directory, source: &Remote, target: &Target, locks: &Locks) -> Result<Stat, CliError> {
+async fn move_source(
+    directory: &DirectoryClient,
+    source: &RemoteArg,
+    target: &MoveDestination,
+    locks: &MvLockArgs,
+) -> Result<EntryInfo, CliError> {
     let from = match source {
-        Remote::Place { place, .. } => place.clone(),
-        Remote::Id(_) => {
+        RemoteArg::Path { place, .. } => place.clone(),
+        RemoteArg::Id(_) => {
             let stat = stat_of(directory, source).await?;
             let owner = (stat.permission != PermissionName::Owner).then(|| stat.owner.clone());
-            Place { owner, ..Place::of(&stat)? }
+            RemotePath { owner, ..RemotePath::from_stat(&stat)? }
         }
     };
-    let mut to = target.place_for(&from)?;
+    let mut to = target.path_for(&from)?;
     // A path from the server always has an owner, and the user's own path may have none.
     if from.owner.is_none() && to.owner.is_some() && to.owner == Some(stat_of(directory, source).await?.owner) {
         to.owner = None;
@@ -66,12 +71,12 @@ async fn move_source(directory: &Directory, source: &Remote, target: &Target, lo
         return Err(CliError::usage(format!("cannot move {source} to {to}: a move cannot change the owner"))
             .hint("use `ringmaster cp`; to move within another user's files, write OWNER:/ before both paths"));
     }
-    let rename = Move {
+    let rename = MoveRequest {
         from: from.path.to_string(),
         to: to.path.to_string(),
         owner: from.owner,
         lock_token: locks.lock_token.clone(),
         break_locks: locks.break_locks,
     };
-    directory.rename(&rename).await.map_err(|error| blame(error.into(), source, &to))
+    directory.rename(&rename).await.map_err(|error| add_path_context(error.into(), source, &to))
 }

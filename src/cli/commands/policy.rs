@@ -4,14 +4,14 @@ use std::time::Duration;
 use humantime_serde::re::humantime;
 
 use crate::error::CliError;
-use crate::session::Session;
-use crate::table::Table;
+use crate::session::CliSession;
+use crate::table::TextTable;
 use ringmaster_config::parse_size;
-use ringmaster_protocol::accounts::SignupMode;
+use ringmaster_protocol::accounts::SignupModeName;
 use ringmaster_protocol::admin::{FullPolicy, FullPolicyChange};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum PolicyCommand {
     /// Show the cluster-wide settings
     #[command(visible_aliases = ["get", "list", "ls"])]
     Show,
@@ -27,27 +27,27 @@ pub(crate) enum Command {
     Set {
         /// Settings to change, such as copies=3
         #[arg(required = true, value_name = "NAME=VALUE")]
-        values: Vec<Setting>,
+        values: Vec<PolicyAssignment>,
     },
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: PolicyCommand, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let policy = match command {
-        Command::Show => directory.full_policy().await?,
-        Command::Set { values } => {
+        PolicyCommand::Show => directory.full_policy().await?,
+        PolicyCommand::Set { values } => {
             let mut change = FullPolicyChange::default();
-            values.iter().for_each(|setting| setting.put(&mut change));
+            values.iter().for_each(|setting| setting.apply_to(&mut change));
             directory.set_full_policy(&change).await?
         }
     };
-    session.out.answer(&policy, describe);
+    session.out.result(&policy, describe);
     Ok(())
 }
 
 /// One parsed `NAME=VALUE` argument of `policy set`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Setting {
+pub(crate) enum PolicyAssignment {
     Copies(u32),
     MinCopies(u32),
     GarbageLinger(u64),
@@ -64,21 +64,21 @@ pub(crate) enum Setting {
     QuotaFiles(u64),
     ExtentBytes(u64),
     PartMinBytes(u64),
-    Signup(SignupMode),
+    Signup(SignupModeName),
     Audit(u64),
     AuditBytes(u64),
     AuditFiles(bool),
 }
 
-impl FromStr for Setting {
+impl FromStr for PolicyAssignment {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, for example copies=3")?;
         let number = || value.parse::<u32>().map_err(|_| format!("{value:?} is not a number"));
-        let large = || value.parse::<u64>().map_err(|_| format!("{value:?} is not a number"));
+        let number_u64 = || value.parse::<u64>().map_err(|_| format!("{value:?} is not a number"));
         // A plain number may have a sign, which a size may not.
-        let size = || large().or_else(|_| parse_size(value));
+        let size = || number_u64().or_else(|_| parse_size(value));
         let time = || match name.strip_suffix("_ms") {
             Some(_) => value.parse::<u64>().map_err(|_| format!("{value:?} is not a number of milliseconds")),
             None => parse_time(value),
@@ -89,11 +89,11 @@ impl FromStr for Setting {
             "rebalance_percent" => return number().map(Self::RebalancePercent),
             "versions_keep" => return number().map(Self::VersionsKeep),
             "quota_bytes" => return size().map(Self::QuotaBytes),
-            "quota_files" => return large().map(Self::QuotaFiles),
+            "quota_files" => return number_u64().map(Self::QuotaFiles),
             "audit_bytes" => return size().map(Self::AuditBytes),
             "audit_files" => {
-                let wanted = value.parse().map_err(|_| format!("{value:?} is not true or false"));
-                return wanted.map(Self::AuditFiles);
+                let enabled = value.parse().map_err(|_| format!("{value:?} is not true or false"));
+                return enabled.map(Self::AuditFiles);
             }
             "extent_bytes" => return size().map(Self::ExtentBytes),
             "part_min_bytes" => return size().map(Self::PartMinBytes),
@@ -123,8 +123,8 @@ pub(super) fn parse_time(text: &str) -> Result<u64, String> {
     u64::try_from(time.as_millis()).map_err(|_| "the duration is too long".to_owned())
 }
 
-impl Setting {
-    fn put(self, full: &mut FullPolicyChange) {
+impl PolicyAssignment {
+    fn apply_to(self, full: &mut FullPolicyChange) {
         let change = &mut full.base;
         match self {
             Self::MinCopies(value) => full.min_copies = Some(value),
@@ -153,7 +153,7 @@ impl Setting {
 
 /// Formats a duration as the CLI accepts it. Whole days stay days: humantime would print 90 days as
 /// 2months29days2h52m48s.
-pub(super) fn shown_time(ms: u64) -> String {
+pub(super) fn format_time(ms: u64) -> String {
     const DAY_MS: u64 = 24 * 60 * 60 * 1000;
     if ms > DAY_MS && ms.is_multiple_of(DAY_MS) {
         return format!("{}days", ms / DAY_MS);
@@ -163,9 +163,11 @@ pub(super) fn shown_time(ms: u64) -> String {
 
 /// Formats the settings in the form that `policy set` accepts.
 fn describe(full: &FullPolicy) -> String {
-    let (policy, time) = (&full.base, shown_time);
-    let mut table = Table::new(&[]);
-    let mut line = |name: &str, value: String, is: &str| table.row(vec![format!("{name}={value}"), is.to_owned()]);
+    let (policy, time) = (&full.base, format_time);
+    let mut table = TextTable::new(&[]);
+    let mut line = |name: &str, value: String, description: &str| {
+        table.row(vec![format!("{name}={value}"), description.to_owned()])
+    };
     line("copies", policy.copies.to_string(), "number of copies of each file");
     line("min_copies", full.min_copies.to_string(), "machines that must store a copy before a write is acknowledged");
     line("garbage_linger", time(policy.garbage_linger_ms), "delay before a released copy is deleted from disk");
@@ -184,26 +186,26 @@ fn describe(full: &FullPolicy) -> String {
     line("extent_bytes", policy.extent_bytes.to_string(), "larger files are split into extents");
     line("part_min_bytes", policy.part_min_bytes.to_string(), "minimum size of all but the last part of an upload");
     let mode = match policy.signup_mode {
-        SignupMode::Open => ("open", "anyone can sign up"),
-        SignupMode::Invite => ("invite", "signing up requires an invitation"),
-        SignupMode::Closed => ("closed", "only admins create accounts"),
+        SignupModeName::Open => ("open", "anyone can sign up"),
+        SignupModeName::Invite => ("invite", "signing up requires an invitation"),
+        SignupModeName::Closed => ("closed", "only admins create accounts"),
     };
     line("signup_mode", mode.0.to_owned(), mode.1);
     line("audit", time(policy.audit_ms), "how long audit log entries are kept");
     line("audit_bytes", policy.audit_bytes.to_string(), "maximum size of the audit log");
     line("audit_files", policy.audit_files.to_string(), "whether the audit log records every file change");
-    let held_up = policy.held_up.as_ref().map_or_else(String::new, |why| format!("blocked: {why}\n"));
-    table.render() + &held_up
+    let blocked = policy.held_up.as_ref().map_or_else(String::new, |reason| format!("blocked: {reason}\n"));
+    table.render() + &blocked
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_protocol::admin::{Policy, PolicyChange};
+    use ringmaster_protocol::admin::{PolicyChange, PolicyResponse};
 
     #[test]
-    fn what_is_shown_can_be_set() {
-        let policy = Policy {
+    fn show_output_round_trips_through_set() {
+        let policy = PolicyResponse {
             held_up: None,
             copies: 3,
             garbage_linger_ms: 0,
@@ -219,7 +221,7 @@ mod tests {
             quota_files: 0,
             extent_bytes: 0,
             part_min_bytes: 1,
-            signup_mode: SignupMode::Invite,
+            signup_mode: SignupModeName::Invite,
             audit_ms: 86_400_000,
             audit_bytes: 1,
             audit_files: true,
@@ -227,7 +229,10 @@ mod tests {
         let mut change = FullPolicyChange::default();
         for line in describe(&FullPolicy::new(policy, 2, 3_600_000)).lines() {
             let setting = line.split_whitespace().next().expect("a value");
-            setting.parse::<Setting>().unwrap_or_else(|error| panic!("{setting}: {error}")).put(&mut change);
+            setting
+                .parse::<PolicyAssignment>()
+                .unwrap_or_else(|error| panic!("{setting}: {error}"))
+                .apply_to(&mut change);
         }
         let again = PolicyChange {
             copies: Some(3),
@@ -244,7 +249,7 @@ mod tests {
             quota_files: Some(0),
             extent_bytes: Some(0),
             part_min_bytes: Some(1),
-            signup_mode: Some(SignupMode::Invite),
+            signup_mode: Some(SignupModeName::Invite),
             audit_ms: Some(86_400_000),
             audit_bytes: Some(1),
             audit_files: Some(true),
@@ -253,14 +258,14 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_read_with_their_units() {
-        assert_eq!("garbage_grace=1h".parse(), Ok(Setting::GarbageGrace(3_600_000)));
-        assert_eq!("garbage_grace_ms=250".parse(), Ok(Setting::GarbageGrace(250)));
-        assert_eq!("trash=2 Days".parse(), Ok(Setting::Trash(172_800_000)));
-        assert_eq!("quota_bytes=1.5GB".parse(), Ok(Setting::QuotaBytes(1_500_000_000)));
-        assert_eq!("extent_bytes=64M".parse(), Ok(Setting::ExtentBytes(64 << 20)));
+    fn parses_settings_with_units() {
+        assert_eq!("garbage_grace=1h".parse(), Ok(PolicyAssignment::GarbageGrace(3_600_000)));
+        assert_eq!("garbage_grace_ms=250".parse(), Ok(PolicyAssignment::GarbageGrace(250)));
+        assert_eq!("trash=2 Days".parse(), Ok(PolicyAssignment::Trash(172_800_000)));
+        assert_eq!("quota_bytes=1.5GB".parse(), Ok(PolicyAssignment::QuotaBytes(1_500_000_000)));
+        assert_eq!("extent_bytes=64M".parse(), Ok(PolicyAssignment::ExtentBytes(64 << 20)));
         for wrong in ["copies", "copies=many", "garbage_grace=250", "garbage_grace_ms=1h", "copy=3", "copies=-1"] {
-            assert!(wrong.parse::<Setting>().is_err(), "{wrong}");
+            assert!(wrong.parse::<PolicyAssignment>().is_err(), "{wrong}");
         }
     }
 }

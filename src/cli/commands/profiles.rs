@@ -1,10 +1,10 @@
 use serde::Serialize;
 use url::Url;
 
-use crate::credentials::{CredentialsFile, Login};
+use crate::credentials::{CredentialsFile, SavedLogin};
 use crate::error::CliError;
-use crate::session::Session;
-use crate::table::Table;
+use crate::session::CliSession;
+use crate::table::TextTable;
 use ringmaster_client::KnownCluster;
 
 /// List the logins saved on this machine
@@ -13,14 +13,14 @@ use ringmaster_client::KnownCluster;
 /// overrides RINGMASTER_URL and RINGMASTER_TOKEN. Create one with `ringmaster --profile NAME --url URL login USERNAME`,
 /// and delete it with `ringmaster --profile NAME logout`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct ProfilesArgs {
     #[command(subcommand)]
-    _list: Option<super::ls::OnlyList>,
+    _list: Option<super::ls::ListOnlyCommand>,
 }
 
 /// A login without its token.
 #[derive(Serialize)]
-struct Shown<'a> {
+struct ProfileSummary<'a> {
     profile: Option<&'a str>,
     username: &'a str,
     urls: &'a [Url],
@@ -29,15 +29,15 @@ struct Shown<'a> {
     members: Vec<&'a Url>,
 }
 
-pub(super) fn run(_: &Args, session: &Session) -> Result<(), CliError> {
-    let logins = CredentialsFile::of_user()?.all()?;
-    let shown: Vec<Shown<'_>> = logins.iter().map(shown).collect();
-    session.out.answer(&shown, |shown| {
-        if shown.is_empty() {
+pub(super) fn run(_: &ProfilesArgs, session: &CliSession) -> Result<(), CliError> {
+    let logins = CredentialsFile::for_user()?.all()?;
+    let summaries: Vec<ProfileSummary<'_>> = logins.iter().map(summarize).collect();
+    session.out.result(&summaries, |summaries| {
+        if summaries.is_empty() {
             return "no saved logins: log in with `ringmaster login USERNAME`\n".to_owned();
         }
-        let mut table = Table::with_titles(&[], &["PROFILE", "USER", "EXPIRES", "NODES"]);
-        for login in shown {
+        let mut table = TextTable::with_titles(&[], &["PROFILE", "USER", "EXPIRES", "NODES"]);
+        for login in summaries {
             let others = login.members.iter().copied().filter(|url| !login.urls.contains(url));
             let urls: Vec<&str> =
                 login.urls.iter().chain(others).map(|url| url.as_str().trim_end_matches('/')).collect();
@@ -49,8 +49,8 @@ pub(super) fn run(_: &Args, session: &Session) -> Result<(), CliError> {
     Ok(())
 }
 
-fn shown(login: &Login) -> Shown<'_> {
-    Shown {
+fn summarize(login: &SavedLogin) -> ProfileSummary<'_> {
+    ProfileSummary {
         profile: login.profile.as_deref(),
         username: &login.username,
         urls: &login.urls,

@@ -1,17 +1,17 @@
 use crate::error::CliError;
-use crate::remote::Remote;
-use crate::session::Session;
-use crate::table::Table;
-use ringmaster_protocol::properties::{Properties, Property, SetProperties};
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use crate::table::TextTable;
+use ringmaster_protocol::properties::{PropertiesResponse, PropertyInfo, SetPropertiesRequest};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum PropCommand {
     /// List the properties of a file or a directory, or print one value
     #[command(visible_aliases = ["show", "list", "ls"])]
     Get {
         /// File or directory
         #[arg(value_name = "REMOTE")]
-        file: Remote,
+        file: RemoteArg,
         /// Property to print
         name: Option<String>,
     },
@@ -22,7 +22,7 @@ pub(crate) enum Command {
     Set {
         /// File or directory
         #[arg(value_name = "REMOTE")]
-        file: Remote,
+        file: RemoteArg,
         /// Property name
         name: String,
         /// Property value
@@ -36,7 +36,7 @@ pub(crate) enum Command {
     Rm {
         /// File or directory
         #[arg(value_name = "REMOTE")]
-        file: Remote,
+        file: RemoteArg,
         /// Properties to remove
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
@@ -46,19 +46,19 @@ pub(crate) enum Command {
     },
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: PropCommand, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     match command {
-        Command::Get { file, name } => {
-            let found = directory.properties(&file.name()).await;
-            let mut found = found.map_err(|error| CliError::from(error).about(&file))?;
+        PropCommand::Get { file, name } => {
+            let response = directory.properties(&file.name()).await;
+            let mut response = response.map_err(|error| CliError::from(error).about(&file))?;
             let Some(name) = name else {
-                session.out.answer(&found, list);
+                session.out.result(&response, list);
                 return Ok(());
             };
-            found.properties.retain(|property| property.name == name);
-            match found.properties.pop() {
-                Some(property) => session.out.answer(&property, |property| format!("{}\n", property.value)),
+            response.properties.retain(|property| property.name == name);
+            match response.properties.pop() {
+                Some(property) => session.out.result(&property, |property| format!("{}\n", property.value)),
                 None => {
                     return Err(CliError::refused(format!("{file} has no property {name:?}"))
                         .hint("`ringmaster prop list REMOTE` lists its properties"));
@@ -66,22 +66,27 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             }
             Ok(())
         }
-        Command::Set { file, name, value, lock_token } => {
-            let set = vec![Property { name, value }];
-            let change = SetProperties { file: file.name(), set, lock_token, ..SetProperties::default() };
+        PropCommand::Set { file, name, value, lock_token } => {
+            let set = vec![PropertyInfo { name, value }];
+            let change = SetPropertiesRequest { file: file.name(), set, lock_token, ..SetPropertiesRequest::default() };
             directory.set_properties(&change, None).await.map_err(|error| CliError::from(error).about(&file))
         }
-        Command::Rm { file, names, lock_token } => {
-            let change = SetProperties { file: file.name(), remove: names, lock_token, ..SetProperties::default() };
+        PropCommand::Rm { file, names, lock_token } => {
+            let change = SetPropertiesRequest {
+                file: file.name(),
+                remove: names,
+                lock_token,
+                ..SetPropertiesRequest::default()
+            };
             directory.set_properties(&change, None).await.map_err(|error| CliError::from(error).about(&file))
         }
     }
 }
 
 /// Escapes multi-line values to fit on one line. `get REMOTE NAME` prints a value verbatim.
-fn list(found: &Properties) -> String {
-    let mut table = Table::new(&[]);
-    for property in &found.properties {
+fn list(response: &PropertiesResponse) -> String {
+    let mut table = TextTable::new(&[]);
+    for property in &response.properties {
         table.row(vec![property.name.clone(), property.value.escape_debug().to_string()]);
     }
     table.render()

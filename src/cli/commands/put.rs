@@ -5,23 +5,23 @@ use clap::builder::NonEmptyStringValueParser;
 use futures_util::stream::{self, StreamExt};
 use indicatif::ProgressBar;
 
-use super::Tally;
+use super::ErrorTally;
 use super::get::has_digest;
-use crate::attributes::Dropped;
-use crate::bars::{Bars, follows};
-use crate::error::{CliError, Exit};
+use crate::attributes::DroppedAttributes;
+use crate::error::{CliError, CliExitCode};
 use crate::output::Output;
 use crate::preserve::{self, kind_of};
+use crate::progress_bars::{TransferProgressBars, progress_callback};
 use crate::readability::ReadabilityCheck;
-use crate::remote::{Place, Remote};
-use crate::replacement::is_on_its_way;
-use crate::session::Session;
-use crate::walk::{Found, Walk};
-use ringmaster_client::{Directory, Source, UpdateOptions, WriteOptions, etag};
-use ringmaster_platform::local::Kind as LocalKind;
+use crate::remote::{RemoteArg, RemotePath};
+use crate::replacement::is_partial_name;
+use crate::session::CliSession;
+use crate::walk::{LocalWalk, LocalWalkEntry};
+use ringmaster_client::{DirectoryClient, UpdateOptions, UploadSource, WriteOptions, etag};
+use ringmaster_platform::local::LocalFileKind as LocalKind;
 use ringmaster_platform::shell::quote;
-use ringmaster_protocol::api::{FileName, Kind, Mkdir, Stat};
-use ringmaster_protocol::fs::InodeKind;
+use ringmaster_protocol::api::{EntryInfo, EntryKindName, FileSelector, MkdirRequest};
+use ringmaster_protocol::fs::InodeKindName;
 use ringmaster_protocol::problem::Code;
 
 /// Upload files or directories
@@ -39,7 +39,7 @@ use ringmaster_protocol::problem::Code;
 /// Modification times are stored. Modes and symbolic links are stored with --preserve; owners are not.
 #[derive(Debug, clap::Args)]
 #[command(allow_missing_positional = true, override_usage = "ringmaster put [OPTIONS] <FILE>... <REMOTE>")]
-pub(crate) struct Args {
+pub(crate) struct PutArgs {
     /// Local files or directories; - for standard input
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -73,104 +73,111 @@ pub(crate) struct Args {
 }
 
 /// One file, link or directory to be stored.
-enum Item {
-    File { local: PathBuf, to: Place },
-    Directory { to: Place, mode: Option<u32> },
+enum UploadItem {
+    File { local: PathBuf, to: RemotePath },
+    Directory { to: RemotePath, mode: Option<u32> },
 }
 
-impl Args {
+impl PutArgs {
     fn is_link(&self, local: &Path) -> bool {
         self.preserve && !is_stdin(local) && local.is_symlink()
     }
 }
 
-fn destination(args: &Args) -> Result<Remote, CliError> {
+fn destination(args: &PutArgs) -> Result<RemoteArg, CliError> {
     let last = &args.remote;
     if args.files.is_empty() {
         let example = if last == "-" { "- /NAME".to_owned() } else { format!("{} /", quote(last)) };
         return Err(CliError::usage("the destination <REMOTE> is missing")
             .hint(format!("to upload to your root directory, run: ringmaster put {example}")));
     }
-    Remote::argument(last)
+    RemoteArg::argument(last)
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: PutArgs, session: &CliSession) -> Result<(), CliError> {
     let remote = destination(&args)?;
     let directory = session.directory()?;
-    let there = match directory.stat(&remote.name()).await.map_err(CliError::from) {
+    let existing = match directory.stat(&remote.name()).await.map_err(CliError::from) {
         Ok(stat) => Some(stat),
         Err(error) if error.is(Code::NotFound) => None,
         Err(error) => return Err(error.about(&remote)),
     };
-    let is_directory = there.as_ref().is_some_and(|stat| stat.kind == Kind::Directory);
-    let into = is_directory || remote.means_directory() || args.files.len() > 1;
-    if into && !is_directory && there.is_some() {
+    let is_directory = existing.as_ref().is_some_and(|stat| stat.kind == EntryKindName::Directory);
+    let into_directory = is_directory || remote.means_directory() || args.files.len() > 1;
+    if into_directory && !is_directory && existing.is_some() {
         return Err(CliError::refused(format!("{remote} is a file, not a directory")));
     }
-    let at = match (&remote, &there) {
-        (Remote::Place { place, .. }, _) => place.clone(),
-        (Remote::Id(_), Some(stat)) => Place::of(stat)?,
-        (Remote::Id(_), None) => return Err(CliError::refused(format!("{remote}: not found"))),
+    let target = match (&remote, &existing) {
+        (RemoteArg::Path { place, .. }, _) => place.clone(),
+        (RemoteArg::Id(_), Some(stat)) => RemotePath::from_stat(stat)?,
+        (RemoteArg::Id(_), None) => return Err(CliError::refused(format!("{remote}: not found"))),
     };
 
     if let ([local], false) = (args.files.as_slice(), args.recursive) {
-        return one(&args, session, &directory, local, &at, into).await;
+        return put_one(&args, session, &directory, local, &target, into_directory).await;
     }
-    many(&args, session, &directory, &at, into).await
+    put_many(&args, session, &directory, &target, into_directory).await
 }
 
 /// Stores a single file, or standard input.
-async fn one(
-    args: &Args,
-    session: &Session,
-    directory: &Directory,
+async fn put_one(
+    args: &PutArgs,
+    session: &CliSession,
+    directory: &DirectoryClient,
     local: &Path,
-    at: &Place,
-    into: bool,
+    target: &RemotePath,
+    into_directory: bool,
 ) -> Result<(), CliError> {
     if local.is_dir() && !args.is_link(local) {
         return Err(is_directory(local));
     }
     let stdin = is_stdin(local);
-    if stdin && into {
+    if stdin && into_directory {
         return Err(CliError::usage("standard input has no name: include a file name in REMOTE"));
     }
-    let to = if into { at.join([name_of(local)?])? } else { at.clone() };
-    let stat = store(args, directory, &Bars::new(&session.out), local, &to).await?;
-    session.out.done(&stat, |stat| stored(&to, stat));
+    let to = if into_directory { target.join([name_of(local)?])? } else { target.clone() };
+    let stat = store(args, directory, &TransferProgressBars::new(&session.out), local, &to).await?;
+    session.out.success(&stat, |stat| describe_stored(&to, stat));
     Ok(())
 }
 
-async fn many(args: &Args, session: &Session, directory: &Directory, at: &Place, into: bool) -> Result<(), CliError> {
+async fn put_many(
+    args: &PutArgs,
+    session: &CliSession,
+    directory: &DirectoryClient,
+    target: &RemotePath,
+    into_directory: bool,
+) -> Result<(), CliError> {
     if args.if_version.is_some() || args.lock_token.is_some() {
         return Err(CliError::usage("--if-version and --lock-token apply only to a single file"));
     }
-    let (mut tally, bars) = (Tally::default(), &Bars::new(&session.out));
-    let dropped = &Dropped::new(args.preserve);
-    let items = args.files.iter().flat_map(|local| items(args, local, at, into));
+    let (mut tally, bars) = (ErrorTally::default(), &TransferProgressBars::new(&session.out));
+    let dropped = &DroppedAttributes::new(args.preserve);
+    let items = args.files.iter().flat_map(|local| items(args, local, target, into_directory));
     let mut storing = stream::iter(items)
         .map(|item| async move {
             match item? {
-                Item::File { local, to } => {
+                UploadItem::File { local, to } => {
                     let stored = store(args, directory, bars, &local, &to).await;
                     stored.inspect(|_| dropped.count(&local)).map(|stat| (to, Some(stat)))
                 }
-                Item::Directory { to, mode } => {
-                    let made = make_directory(directory, &to).await?;
+                UploadItem::Directory { to, mode } => {
+                    let created = make_directory(directory, &to).await?;
                     if let Some(mode) = mode {
-                        let set = preserve::stored::set_mode(directory, &to.name(), InodeKind::Directory, mode).await;
+                        let set =
+                            preserve::stored::set_mode(directory, &to.name(), InodeKindName::Directory, mode).await;
                         set.map_err(|error| error.about(&to))?;
                     }
-                    Ok((to, made))
+                    Ok((to, created))
                 }
             }
         })
         .buffer_unordered(usize::from(args.parallel.get()));
     while let Some(result) = storing.next().await {
         match result {
-            Ok((to, Some(stat))) => bars.beside(|| session.out.done(&stat, |stat| stored(&to, stat))),
+            Ok((to, Some(stat))) => bars.suspend(|| session.out.success(&stat, |stat| describe_stored(&to, stat))),
             Ok((_, None)) => {}
-            Err(error) if bars.beside(|| tally.goes_on_after(&session.out, &error)) => {}
+            Err(error) if bars.suspend(|| tally.continues_after(&session.out, &error)) => {}
             Err(_) => break,
         }
     }
@@ -179,46 +186,58 @@ async fn many(args: &Args, session: &Session, directory: &Directory, at: &Place,
 }
 
 /// Yields the items to upload for one argument.
-fn items(args: &Args, local: &Path, at: &Place, into: bool) -> Box<dyn Iterator<Item = Result<Item, CliError>> + Send> {
+fn items(
+    args: &PutArgs,
+    local: &Path,
+    target: &RemotePath,
+    into_directory: bool,
+) -> Box<dyn Iterator<Item = Result<UploadItem, CliError>> + Send> {
     let found = (|| {
         if is_stdin(local) {
             return Err(CliError::usage("standard input cannot be combined with other files or with -r"));
         }
-        let to = if into { at.join([name_of(local)?])? } else { at.clone() };
+        let to = if into_directory { target.join([name_of(local)?])? } else { target.clone() };
         if !local.is_dir() || args.is_link(local) {
-            let item = Item::File { local: local.to_owned(), to };
+            let item = UploadItem::File { local: local.to_owned(), to };
             return Ok(Box::new(std::iter::once(Ok(item))) as Box<dyn Iterator<Item = _> + Send>);
         }
         if !args.recursive {
             return Err(is_directory(local));
         }
-        let (walk, preserves) = (Walk::new(local)?, args.preserve);
+        let (walk, preserves) = (LocalWalk::new(local)?, args.preserve);
         Ok(Box::new(walk.filter_map(move |found| item(found, &to, preserves).transpose())))
     })();
     found.unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
 }
 
-fn item(found: Result<Found, CliError>, to: &Place, preserves: bool) -> Result<Option<Item>, CliError> {
+fn item(
+    found: Result<LocalWalkEntry, CliError>,
+    to: &RemotePath,
+    preserves: bool,
+) -> Result<Option<UploadItem>, CliError> {
     match found? {
-        Found::File { names, .. } if names.last().is_some_and(|name| is_on_its_way(name)) => Ok(None),
-        Found::File { path, names } => Ok(Some(Item::File { local: path, to: to.join(&names)? })),
-        Found::Directory { empty: false, .. } if !preserves => Ok(None),
-        Found::Directory { path, names, .. } => {
+        LocalWalkEntry::File { names, .. } if names.last().is_some_and(|name| is_partial_name(name)) => Ok(None),
+        LocalWalkEntry::File { path, names } => Ok(Some(UploadItem::File { local: path, to: to.join(&names)? })),
+        LocalWalkEntry::Directory { empty: false, .. } if !preserves => Ok(None),
+        LocalWalkEntry::Directory { path, names, .. } => {
             let mode = preserves.then(|| preserve::local::mode(&path)).transpose()?;
-            Ok(Some(Item::Directory { to: to.join(&names)?, mode }))
+            Ok(Some(UploadItem::Directory { to: to.join(&names)?, mode }))
         }
-        Found::Other { path, names, kind: LocalKind::Link } if preserves => {
-            Ok(Some(Item::File { local: path, to: to.join(&names)? }))
+        LocalWalkEntry::Other { path, names, kind: LocalKind::Link } if preserves => {
+            Ok(Some(UploadItem::File { local: path, to: to.join(&names)? }))
         }
-        Found::Other { path, kind, .. } => {
+        LocalWalkEntry::Other { path, kind, .. } => {
             Output::note(format_args!("skipped {}: it is {kind}", path.display()));
             Ok(None)
         }
     }
 }
 
-pub(super) async fn make_directory(directory: &Directory, to: &Place) -> Result<Option<Stat>, CliError> {
-    let mkdir = Mkdir { path: to.path.to_string(), owner: to.owner.clone() };
+pub(super) async fn make_directory(
+    directory: &DirectoryClient,
+    to: &RemotePath,
+) -> Result<Option<EntryInfo>, CliError> {
+    let mkdir = MkdirRequest { path: to.path.to_string(), owner: to.owner.clone() };
     match directory.mkdir(&mkdir).await.map_err(CliError::from) {
         Err(error) if error.is(Code::AlreadyExists) => Ok(None),
         result => result.map(Some).map_err(|error| error.about(to)),
@@ -226,16 +245,22 @@ pub(super) async fn make_directory(directory: &Directory, to: &Place) -> Result<
 }
 
 /// Uploads one file or symbolic link according to the options.
-async fn store(args: &Args, directory: &Directory, bars: &Bars, local: &Path, to: &Place) -> Result<Stat, CliError> {
+async fn store(
+    args: &PutArgs,
+    directory: &DirectoryClient,
+    bars: &TransferProgressBars,
+    local: &Path,
+    to: &RemotePath,
+) -> Result<EntryInfo, CliError> {
     if args.is_link(local) {
         return store_link(args, directory, local, to).await.map_err(|error| error.about(to));
     }
     let has_mode = args.preserve && !is_stdin(local) && local.is_file();
     let mode = has_mode.then(|| preserve::local::mode(local)).transpose()?;
     let source = if is_stdin(local) {
-        Source::stream("standard input", std::io::stdin()).await?
+        UploadSource::stream("standard input", std::io::stdin()).await?
     } else {
-        Source::file(local).await?
+        UploadSource::file(local).await?
     };
     let (name, bar) = (to.name(), bars.begin(to, source.length()));
     let updates = args.update || args.if_version.is_some() || args.lock_token.is_some();
@@ -246,7 +271,8 @@ async fn store(args: &Args, directory: &Directory, bars: &Bars, local: &Path, to
     };
     bar.finish_and_clear();
     if let (Ok(stat), Some(mode)) = (&result, mode) {
-        let set = preserve::stored::set_mode(directory, &Remote::Id(stat.file_id).name(), InodeKind::File, mode).await;
+        let set =
+            preserve::stored::set_mode(directory, &RemoteArg::Id(stat.file_id).name(), InodeKindName::File, mode).await;
         set.map_err(|error| error.about(to))?;
     }
     result.map_err(|error| {
@@ -256,7 +282,12 @@ async fn store(args: &Args, directory: &Directory, bars: &Bars, local: &Path, to
     })
 }
 
-async fn store_link(args: &Args, directory: &Directory, local: &Path, to: &Place) -> Result<Stat, CliError> {
+async fn store_link(
+    args: &PutArgs,
+    directory: &DirectoryClient,
+    local: &Path,
+    to: &RemotePath,
+) -> Result<EntryInfo, CliError> {
     if args.if_version.is_some() || args.lock_token.is_some() {
         return Err(CliError::usage("--if-version and --lock-token do not apply to a symbolic link"));
     }
@@ -266,67 +297,67 @@ async fn store_link(args: &Args, directory: &Directory, local: &Path, to: &Place
             return Err(error.hint("use --update to replace it"));
         }
         Err(error) if error.is(Code::AlreadyExists) => {
-            let (there, posix) = directory.stat_with_posix(&to.name()).await?;
-            let is_link = kind_of(&there.stat, posix) == LocalKind::Link;
-            if !is_link || preserve::stored::link_target(directory, &there.stat).await? != target {
+            let (existing, posix) = directory.stat_with_posix(&to.name()).await?;
+            let is_link = kind_of(&existing.stat, posix) == LocalKind::Link;
+            if !is_link || preserve::stored::link_target(directory, &existing.stat).await? != target {
                 preserve::stored::make_link(directory, to, target, true).await?;
             }
         }
-        made => made?,
+        created => created?,
     }
     Ok(directory.stat(&to.name()).await?)
 }
 
 async fn write(
-    args: &Args,
-    directory: &Directory,
-    source: &Source,
-    name: &FileName,
+    args: &PutArgs,
+    directory: &DirectoryClient,
+    source: &UploadSource,
+    name: &FileSelector,
     bar: &ProgressBar,
-) -> Result<Stat, CliError> {
-    let options = WriteOptions { content_type: args.content_type.clone(), progress: Some(follows(bar)) };
+) -> Result<EntryInfo, CliError> {
+    let options = WriteOptions { content_type: args.content_type.clone(), progress: Some(progress_callback(bar)) };
     Ok(directory.write(name, source.clone(), options).await?)
 }
 
 /// Updates the file if it exists, and otherwise creates it. If it is created or deleted concurrently, the other
 /// operation is tried once.
 async fn update_or_write(
-    args: &Args,
-    directory: &Directory,
+    args: &PutArgs,
+    directory: &DirectoryClient,
     local: &Path,
-    source: &Source,
-    name: &FileName,
+    source: &UploadSource,
+    name: &FileSelector,
     bar: &ProgressBar,
-) -> Result<Stat, CliError> {
-    let there = match directory.stat_with_posix(name).await.map_err(CliError::from) {
+) -> Result<EntryInfo, CliError> {
+    let existing = match directory.stat_with_posix(name).await.map_err(CliError::from) {
         Ok((marked, posix)) => Some((marked.stat, posix)),
         Err(error) if error.is(Code::NotFound) && args.if_version.is_none() && args.lock_token.is_none() => None,
         Err(error) => return Err(error),
     };
-    let Some((there, posix)) = there else {
+    let Some((existing, posix)) = existing else {
         return match write(args, directory, source, name, bar).await {
             Err(error) if error.is(Code::AlreadyExists) => update(args, directory, source, name, None, bar).await,
             result => result,
         };
     };
-    if there.kind == Kind::Directory {
-        return Err(CliError::new(Exit::Refused, "it is a directory"));
+    if existing.kind == EntryKindName::Directory {
+        return Err(CliError::new(CliExitCode::Refused, "it is a directory"));
     }
     // A recursive upload skips identical files, so that an interrupted run resumes where it stopped.
     if args.recursive
-        && (!args.preserve || kind_of(&there, posix) == LocalKind::File)
+        && (!args.preserve || kind_of(&existing, posix) == LocalKind::File)
         && args.content_type.is_none()
-        && there.size == Some(source.length())
-        && let Some(sha256) = &there.sha256
-        && args.readability.is_readable(directory, &there).await?
+        && existing.size == Some(source.length())
+        && let Some(sha256) = &existing.sha256
+        && args.readability.is_readable(directory, &existing).await?
         && match source.digest() {
             Some(known) => known.to_string() == *sha256,
             None => has_digest(local, sha256.clone()).await?,
         }
     {
-        return Ok(there);
+        return Ok(existing);
     }
-    match update(args, directory, source, name, Some(there.file_id), bar).await {
+    match update(args, directory, source, name, Some(existing.file_id), bar).await {
         Err(error) if error.is(Code::NotFound) && args.if_version.is_none() && args.lock_token.is_none() => {
             write(args, directory, source, name, bar).await
         }
@@ -335,18 +366,18 @@ async fn update_or_write(
 }
 
 async fn update(
-    args: &Args,
-    directory: &Directory,
-    source: &Source,
-    name: &FileName,
+    args: &PutArgs,
+    directory: &DirectoryClient,
+    source: &UploadSource,
+    name: &FileSelector,
     file_id: Option<u64>,
     bar: &ProgressBar,
-) -> Result<Stat, CliError> {
+) -> Result<EntryInfo, CliError> {
     let options = UpdateOptions {
         content_type: args.content_type.clone(),
         lock_token: args.lock_token.clone(),
         if_match: file_id.zip(args.if_version).map(|(file_id, version)| etag(file_id, version)),
-        progress: Some(follows(bar)),
+        progress: Some(progress_callback(bar)),
     };
     Ok(directory.update(name, source.clone(), options).await?)
 }
@@ -374,7 +405,7 @@ fn is_directory(local: &Path) -> CliError {
     CliError::usage(format!("{} is a directory", local.display())).hint("use -r to upload a directory")
 }
 
-fn stored(to: &Place, stat: &Stat) -> String {
+fn describe_stored(to: &RemotePath, stat: &EntryInfo) -> String {
     match (stat.version, stat.size) {
         (Some(version), Some(size)) => format!("{to}  version {version}  {size} bytes\n"),
         _ => format!("{to}/\n"),

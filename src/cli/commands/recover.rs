@@ -6,16 +6,16 @@ mod survivor;
 use std::path::PathBuf;
 
 use crate::error::CliError;
-use crate::session::Session;
+use crate::session::CliSession;
 
 /// Recover from a lost quorum, using one surviving directory node
 ///
-/// Stop the survivor first. Without --yes, this prints the node's last log entry and what may be lost, and changes nothing:
-/// run it on every survivor and choose the newest. With --yes, the node becomes a cluster of one with the same id, secret
-/// and certificates, in safe mode. Its previous files are kept. File servers rejoin by themselves, and the other directory
-/// nodes can no longer use them. See docs/operate/recovery.md.
+/// Stop the survivor first. Without --yes, this prints the node's last log entry and what may be lost, and changes
+/// nothing: run it on every survivor and choose the newest. With --yes, the node becomes a cluster of one with the same
+/// id, secret and certificates, in safe mode. Its previous files are kept. File servers rejoin by themselves, and the
+/// other directory nodes can no longer use them. See docs/operate/recovery.md.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct RecoverArgs {
     /// The node's data_dir, or the folder of `ringmaster serve`
     dir: PathBuf,
     /// Recover instead of showing a preview
@@ -33,7 +33,7 @@ pub(crate) struct Args {
     salvage: bool,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: RecoverArgs, session: &CliSession) -> Result<(), CliError> {
     #[cfg(not(feature = "server"))]
     return {
         let _ = session;

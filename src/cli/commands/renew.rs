@@ -1,13 +1,13 @@
 use std::time::Duration;
 
 use crate::error::CliError;
-use crate::session::{Session, parse_duration};
+use crate::session::{CliSession, parse_duration};
 
 /// Extend a lock
 ///
 /// The token stays the same. An expired lock cannot be renewed: lock the file again.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct RenewArgs {
     /// Lock token, as printed by `lock`
     token: String,
     /// Time from now until the lock expires, from 1s to 1h
@@ -15,8 +15,8 @@ pub(crate) struct Args {
     ttl: Duration,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: RenewArgs, session: &CliSession) -> Result<(), CliError> {
     let locked = session.directory()?.renew(&args.token, Some(args.ttl)).await?;
-    session.out.done(&locked, |locked| format!("locked until {}\n", locked.expires_at));
+    session.out.success(&locked, |locked| format!("locked until {}\n", locked.expires_at));
     Ok(())
 }

@@ -1,32 +1,32 @@
 use crate::error::CliError;
-use crate::session::Session;
-use crate::table::{Table, counted, human_seconds, human_size, or_dash};
-use ringmaster_protocol::api::{FileAtRisk, Replication, SweepName, SweepState, ToDelete};
+use crate::session::CliSession;
+use crate::table::{TextTable, counted, human_seconds, human_size, or_dash};
+use ringmaster_protocol::api::{FileAtRisk, PendingDeletionInfo, ReplicationResponse, SweepName, SweepState};
 use ringmaster_protocol::cluster_health::MEASURING;
 
 const SEE_LOST: &str = "see `ringmaster lost list`";
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum ReplicationCommand {
     /// Show running and pending repairs, moves and deletions
     #[command(visible_alias = "show")]
     Status,
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: ReplicationCommand, session: &CliSession) -> Result<(), CliError> {
     match command {
-        Command::Status => {
+        ReplicationCommand::Status => {
             let replication = session.directory()?.replication().await?;
-            session.out.answer(&replication, describe);
+            session.out.result(&replication, describe);
         }
     }
     Ok(())
 }
 
-fn describe(replication: &Replication) -> String {
-    let mut table = Table::new(&[]);
+fn describe(replication: &ReplicationResponse) -> String {
+    let mut table = TextTable::new(&[]);
     let mut line = |name: &str, value: String| table.row(vec![format!("{name}:"), value]);
-    let (unreadable, under_replicated) = short_files(replication);
+    let (unreadable, under_replicated) = degraded_counts(replication);
     line("under-replicated files", under_replicated.to_string());
     if unreadable > 0 {
         line("unreadable files", format!("{unreadable} ({SEE_LOST})"));
@@ -49,26 +49,26 @@ fn describe(replication: &Replication) -> String {
             SweepState::Running => "running",
             SweepState::Resting => "paused",
         };
-        let place = sweep.through.as_ref().map_or_else(String::new, |at| format!(", up to {at}"));
-        line(name, format!("{state}{place}"));
+        let position = sweep.through.as_ref().map_or_else(String::new, |at| format!(", up to {at}"));
+        line(name, format!("{state}{position}"));
     }
     line("copies to delete", replication.garbage.to_string());
-    for listed in &replication.to_delete {
-        line(&format!("on file server {}", listed.server_id), waiting(listed));
+    for backlog in &replication.to_delete {
+        line(&format!("on file server {}", backlog.server_id), describe_deletions(backlog));
     }
-    if let Some(why) = &replication.held_up {
-        line(hindrance_label(why), why.clone());
+    if let Some(reason) = &replication.held_up {
+        line(blocked_label(reason), reason.clone());
     }
     table.render() + &at_risk(&replication.at_risk)
 }
 
-fn hindrance_label(why: &str) -> &'static str {
-    if why == MEASURING { "not known yet" } else { "blocked" }
+fn blocked_label(reason: &str) -> &'static str {
+    if reason == MEASURING { "not known yet" } else { "blocked" }
 }
 
 /// Returns the numbers of unreadable and under-replicated files. Until they are measured, the number of pending copies
 /// is used for the latter.
-fn short_files(replication: &Replication) -> (u64, u64) {
+fn degraded_counts(replication: &ReplicationResponse) -> (u64, u64) {
     match replication.by_copies.split_first().map(|(unreadable, others)| (*unreadable, others.iter().sum())) {
         None | Some((0, 0)) => (0, replication.pending),
         Some(measured) => measured,
@@ -76,14 +76,14 @@ fn short_files(replication: &Replication) -> (u64, u64) {
 }
 
 fn by_copies(counts: &[u64]) -> String {
-    let some = counts.iter().enumerate().filter(|(_, files)| **files > 0);
-    let parts: Vec<String> = some.map(|(copies, files)| format!("{copies} left: {files}")).collect();
+    let nonzero = counts.iter().enumerate().filter(|(_, files)| **files > 0);
+    let parts: Vec<String> = nonzero.map(|(copies, files)| format!("{copies} left: {files}")).collect();
     if parts.is_empty() { "-".to_owned() } else { parts.join(", ") }
 }
 
 /// Describes a server's pending deletions and when they are due.
-fn waiting(listed: &ToDelete) -> String {
-    let ToDelete { copies, bytes, first_at, last_at, held_until, .. } = listed;
+fn describe_deletions(backlog: &PendingDeletionInfo) -> String {
+    let PendingDeletionInfo { copies, bytes, first_at, last_at, held_until, .. } = backlog;
     let size = bytes.map_or_else(String::new, |bytes| format!(" (about {})", human_size(bytes)));
     let when = match held_until {
         Some(until) => format!("retained for a backup until {until} at the latest"),
@@ -94,30 +94,32 @@ fn waiting(listed: &ToDelete) -> String {
 }
 
 /// Summarizes the repair progress and the pending deletions.
-pub(super) fn summary(replication: &Replication) -> String {
-    let mut text = lacking(replication);
+pub(super) fn summary(replication: &ReplicationResponse) -> String {
+    let mut text = describe_repairs(replication);
     if let Some(until) = &replication.backup_until {
         text += &format!(
             "a backup is running: deleted data is retained until it finishes, or until {until} at the \
              latest\n"
         );
     }
-    for listed in &replication.to_delete {
-        text += &format!("file server {}: {}\n", listed.server_id, waiting(listed));
+    for backlog in &replication.to_delete {
+        text += &format!("file server {}: {}\n", backlog.server_id, describe_deletions(backlog));
     }
     text
 }
 
 /// Describes the pending repairs and moves in one line, plus the reason if they are blocked.
-fn lacking(replication: &Replication) -> String {
-    let Replication { pending, to_move, in_flight, bytes_per_second, .. } = replication;
-    let held_up =
-        replication.held_up.as_ref().map_or_else(String::new, |why| format!("{}: {why}\n", hindrance_label(why)));
+fn describe_repairs(replication: &ReplicationResponse) -> String {
+    let ReplicationResponse { pending, to_move, in_flight, bytes_per_second, .. } = replication;
+    let blocked = replication
+        .held_up
+        .as_ref()
+        .map_or_else(String::new, |reason| format!("{}: {reason}\n", blocked_label(reason)));
     if *pending == 0 && *to_move == 0 {
-        return if held_up.is_empty() { "all files are fully replicated\n".to_owned() } else { held_up };
+        return if blocked.is_empty() { "all files are fully replicated\n".to_owned() } else { blocked };
     }
     let mut parts = Vec::new();
-    let (unreadable, under_replicated) = short_files(replication);
+    let (unreadable, under_replicated) = degraded_counts(replication);
     if unreadable > 0 {
         parts.push(format!("{} ({SEE_LOST})", counted(unreadable, "file is unreadable", "files are unreadable")));
     }
@@ -134,7 +136,7 @@ fn lacking(replication: &Replication) -> String {
     if let Some(ms) = replication.oldest_age_ms {
         parts.push(format!("oldest pending for {}", human_seconds(ms / 1000)));
     }
-    parts.join(", ") + "\n" + &held_up
+    parts.join(", ") + "\n" + &blocked
 }
 
 /// Renders the table of the files most at risk of loss.
@@ -142,7 +144,7 @@ pub(super) fn at_risk(files: &[FileAtRisk]) -> String {
     if files.is_empty() {
         return String::new();
     }
-    let mut table = Table::with_titles(&[true, true], &["FILE", "COPIES", "PATH"]);
+    let mut table = TextTable::with_titles(&[true, true], &["FILE", "COPIES", "PATH"]);
     for file in files {
         let path = match (&file.owner, &file.path) {
             (Some(owner), Some(path)) => format!("{owner}:{path}"),
@@ -158,15 +160,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_says_how_far_it_is() {
-        assert_eq!(summary(&Replication::default()), "all files are fully replicated\n");
-        let busy = Replication {
+    fn summarizes_progress_in_one_line() {
+        assert_eq!(summary(&ReplicationResponse::default()), "all files are fully replicated\n");
+        let busy = ReplicationResponse {
             pending: 3,
             in_flight: 2,
             bytes_per_second: 2048,
             seconds_left: Some(150),
             oldest_age_ms: Some(9_000),
-            ..Replication::default()
+            ..ReplicationResponse::default()
         };
         assert_eq!(
             summary(&busy),
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_may_not_be_read_has_no_path() {
+    fn omits_path_of_inaccessible_file() {
         let file = FileAtRisk { file_id: 7, copies: 0, owner: None, path: None };
         let named = FileAtRisk { file_id: 8, copies: 1, owner: Some("ann".into()), path: Some("/a".into()) };
         let text = at_risk(&[file, named]);

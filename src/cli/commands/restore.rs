@@ -5,33 +5,31 @@ mod index_only;
 mod keys;
 mod rows;
 mod target;
+mod upload;
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde::Serialize;
 
-use self::keys::{LeftKey, Secrets};
-use self::rows::{Counts, LeftOut, read_nodes, read_rows};
+use self::keys::{RestoreDataKeys, SkippedAccessKey};
+use self::rows::{BackupRowCounts, RestoreExclusions, read_rows};
+use self::upload::{missing, send_contents, send_rows};
 use super::backup::blocking;
-use super::secret::{OperatorArgs, strangers_hint};
+use super::secret::{OperatorArgs, wrong_secret_hint};
 use crate::error::CliError;
 use crate::lost;
 use crate::output::Output;
-use crate::progress::Progress;
-use crate::session::Session;
+use crate::progress::ProgressReporter;
+use crate::session::CliSession;
 use ringmaster_backup::{
-    ADVICE, FileFault, Folder, Index, Named, NamedContent, Seen, contents, name_faults, unused_contents, verify_index,
+    BackupFileFault, BackupFolder, BackupIndex, DAMAGE_ADVICE, VerifiedBlobIds, list_faults, unused_contents,
+    verify_index,
 };
-use ringmaster_client::{Directory, Source};
-use ringmaster_domain::{ContentId, Sha256, Table, query, restored};
-use ringmaster_platform::task::spawn_blocking;
+use ringmaster_client::DirectoryClient;
+use ringmaster_domain::{Table, restored};
 use ringmaster_protocol::key_ring::KeyRing;
-use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::restore::{Came, Done, Row, Rows, State, Status};
+use ringmaster_protocol::restore::{RestoreDoneRequest, RestoreStateName, RestoreStatusResponse, RestoredRowCounts};
 
 /// Restore a backup into a new cluster
 ///
@@ -46,9 +44,9 @@ use ringmaster_protocol::restore::{Came, Done, Row, Rows, State, Status};
 /// With --index-only, it instead rebuilds one stopped directory node of the same cluster, whose file servers still
 /// hold the data. See docs/operate/recovery.md.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct RestoreArgs {
     #[command(flatten)]
-    options: Options,
+    options: RestoreSourceArgs,
     // The secret and the nodes of the new cluster.
     #[command(flatten)]
     operator: OperatorArgs,
@@ -59,7 +57,7 @@ pub(crate) struct Args {
 
 /// Which backup is restored, and how.
 #[derive(Debug, clap::Args)]
-pub(super) struct Options {
+pub(super) struct RestoreSourceArgs {
     /// Backup directory
     dir: PathBuf,
     /// File with the old cluster's secret, if it differs; needed to restore access keys
@@ -76,7 +74,7 @@ pub(super) struct Options {
     parallel: u32,
 }
 
-impl Options {
+impl RestoreSourceArgs {
     pub(super) fn new(dir: &Path, index: Option<u64>, old_secret_file: Option<PathBuf>, without_damaged: bool) -> Self {
         Self { dir: dir.to_owned(), old_secret_file, index, without_damaged, parallel: PARALLEL }
     }
@@ -87,11 +85,9 @@ impl Options {
 }
 
 const PARALLEL: u32 = 4;
-/// Number of contents per query for missing contents.
-const ASKED_AT_ONCE: usize = 200;
 
 #[derive(Default, Serialize)]
-struct Report {
+struct RestoreReport {
     cluster_id: String,
     backup: String,
     applied_index: u64,
@@ -114,7 +110,7 @@ struct Report {
     /// Access keys.
     keys: u64,
     /// Access keys that were skipped because they are encrypted under another cluster's secret.
-    left_out_keys: Vec<LeftKey>,
+    left_out_keys: Vec<SkippedAccessKey>,
     /// The contents of files and versions, including the tree nodes of patched files.
     contents: u64,
     /// Number of contents that this run sent.
@@ -124,13 +120,13 @@ struct Report {
     /// Number of files and old versions that were skipped because the backup lacks their data.
     left_out: u64,
     /// The first `MAX_NAMED` skipped files, with the reasons.
-    left_out_files: Vec<FileFault>,
+    left_out_files: Vec<BackupFileFault>,
     /// The first `MAX_NAMED` files that were restored at an older version.
-    reverted_files: Vec<FileFault>,
+    reverted_files: Vec<BackupFileFault>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
-    let progress = Progress::new(&session.out);
+pub(super) async fn run(args: RestoreArgs, session: &CliSession) -> Result<(), CliError> {
+    let progress = ProgressReporter::new(&session.out);
     if args.index_only {
         let config = args.operator.config().ok_or_else(|| CliError::usage("--index-only needs --config"))?;
         #[cfg(not(feature = "server"))]
@@ -138,40 +134,40 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         #[cfg(feature = "server")]
         {
             let (backup, old) = (open(&args.options.dir, args.options.index)?, args.options.old_secret()?);
-            return progress.beside(index_only::run(backup, config, old, session, &progress)).await;
+            return progress.report_during(index_only::run(backup, config, old, session, &progress)).await;
         }
     }
     let (ring, members) = args.operator.read()?;
     let directory = session.operator(target::members(session, &ring, members).await?, &ring)?;
-    let report = progress.beside(restore(&args.options, &directory, &ring, &progress)).await?;
-    session.out.done(&report, describe);
+    let report = progress.report_during(restore(&args.options, &directory, &ring, &progress)).await?;
+    session.out.success(&report, describe);
     Ok(())
 }
 
 /// Restores a backup into the running cluster whose secret is `ring`, and describes the result.
-pub(super) async fn into(
-    options: &Options,
-    directory: &Directory,
+pub(super) async fn restore_into(
+    options: &RestoreSourceArgs,
+    directory: &DirectoryClient,
     ring: &KeyRing,
-    session: &Session,
+    session: &CliSession,
 ) -> Result<String, CliError> {
-    let progress = Progress::new(&session.out);
-    Ok(describe(&progress.beside(restore(options, directory, ring, &progress)).await?))
+    let progress = ProgressReporter::new(&session.out);
+    Ok(describe(&progress.report_during(restore(options, directory, ring, &progress)).await?))
 }
 
 /// Opens a backup folder. Also returns the path of the index at `log_index`, or of the newest index.
-fn open(dir: &Path, wanted: Option<u64>) -> Result<(Folder, PathBuf), CliError> {
-    let folder = Folder::open(dir)?;
-    let path = match wanted {
+fn open(dir: &Path, log_index: Option<u64>) -> Result<(BackupFolder, PathBuf), CliError> {
+    let folder = BackupFolder::open(dir)?;
+    let path = match log_index {
         None => folder.latest()?,
-        Some(wanted) => folder.of_entry(wanted).map_err(|error| CliError::usage(error.to_string()))?,
+        Some(log_index) => folder.of_entry(log_index).map_err(|error| CliError::usage(error.to_string()))?,
     };
     Ok((folder, path))
 }
 
 /// As [`open`], for a backup that includes the files' bytes.
-pub(super) fn open_full(dir: &Path, wanted: Option<u64>) -> Result<(Folder, PathBuf), CliError> {
-    let (folder, path) = open(dir, wanted)?;
+pub(super) fn open_full(dir: &Path, log_index: Option<u64>) -> Result<(BackupFolder, PathBuf), CliError> {
+    let (folder, path) = open(dir, log_index)?;
     if folder.is_index_only()? {
         return Err(CliError::refused(format!("{} holds index-only backups, without file data", dir.display()))
             .hint("restore it onto the existing file servers: ringmaster restore BACKUP --index-only --config FILE"));
@@ -180,34 +176,34 @@ pub(super) fn open_full(dir: &Path, wanted: Option<u64>) -> Result<(Folder, Path
 }
 
 async fn restore(
-    args: &Options,
-    directory: &Directory,
+    args: &RestoreSourceArgs,
+    directory: &DirectoryClient,
     ring: &KeyRing,
-    progress: &Progress,
-) -> Result<Report, CliError> {
+    progress: &ProgressReporter,
+) -> Result<RestoreReport, CliError> {
     let old = args.old_secret()?;
     let (folder, path) = open_full(&args.dir, args.index)?;
     // Contact the cluster first, because reading the backup can take hours.
-    let status = directory.restore_status().await.map_err(strangers_hint)?;
+    let status = directory.restore_status().await.map_err(wrong_secret_hint)?;
     progress.begin(format!("reading {}", path.display()), 0);
-    let index = Arc::new(blocking(move || Index::open(&path)).await?);
-    admit(&status, &index)?;
-    let secrets = Secrets::new(&status, &index, ring, old.as_ref())?;
+    let index = Arc::new(blocking(move || BackupIndex::open(&path)).await?);
+    check_target(&status, &index)?;
+    let secrets = RestoreDataKeys::new(&status, &index, ring, old.as_ref())?;
     let backup = index.sha256.to_string();
-    let mut report = Report {
+    let mut report = RestoreReport {
         cluster_id: status.cluster_id.clone(),
         backup: backup.clone(),
         applied_index: index.head.applied_index,
-        ..Report::default()
+        ..RestoreReport::default()
     };
-    if status.state == State::Restored {
-        return blocking(move || tell_before(report, &status, &index)).await;
+    if status.state == RestoreStateName::Restored {
+        return blocking(move || report_earlier_restore(report, &status, &index)).await;
     }
 
-    let seen = progress.begin("checking the backup", index.extents);
-    let reading = index.clone();
+    let counters = progress.begin("checking the backup", index.extents);
+    let shared_index = index.clone();
     let (folder, verified) = blocking(move || {
-        let verified = verify_index(&folder, &reading, &mut Named::default(), &seen)?;
+        let verified = verify_index(&folder, &shared_index, &mut VerifiedBlobIds::default(), &counters)?;
         Ok((folder, verified))
     })
     .await?;
@@ -218,22 +214,22 @@ async fn restore(
     }
     let mut damaged = verified.damaged;
     let (mut faults, mut left_out) = (verified.faults, verified.damaged_files);
-    if status.state == State::Restoring && !damaged.is_empty() {
+    if status.state == RestoreStateName::Restoring && !damaged.is_empty() {
         // Contents that an earlier run sent remain valid, even if their data in the backup has been damaged since.
         let all = damaged.len();
         damaged = missing(directory, damaged).await?;
         if damaged.len() < all {
-            let there = all - damaged.len();
-            Output::note(format_args!("note: {there} damaged contents are not needed: an earlier run restored them"));
-            let (reading, named) =
+            let present = all - damaged.len();
+            Output::note(format_args!("note: {present} damaged contents are not needed: an earlier run restored them"));
+            let (shared_index, reasons) =
                 (index.clone(), damaged.iter().map(|id| (*id, "it is damaged".to_owned())).collect());
-            (faults, left_out) = blocking(move || name_faults(&reading, &named)).await?;
+            (faults, left_out) = blocking(move || list_faults(&shared_index, &reasons)).await?;
         }
     }
     report.left_out = left_out;
     if report.left_out > 0 {
-        let what = if args.without_damaged { "skipped" } else { "damaged" };
-        lost::note(what, &faults, report.left_out, "`ringmaster verify DIR --json` lists them");
+        let label = if args.without_damaged { "skipped" } else { "damaged" };
+        lost::note(label, &faults, report.left_out, "`ringmaster verify DIR --json` lists them");
         if !args.without_damaged {
             let first = faults.first().map(ToString::to_string).unwrap_or_default();
             return Err(CliError::refused(format!(
@@ -241,15 +237,15 @@ async fn restore(
                 report.left_out
             ))
             .hint("nothing was sent")
-            .hint(ADVICE));
+            .hint(DAMAGE_ADVICE));
         }
     }
     report.left_out_files = faults;
-    let reading = index.clone();
-    let (all, (reverted, count), left, keys) = blocking(move || {
-        let keys = secrets.left_out(&reading)?;
-        let left = Arc::new(LeftOut::by(&reading, damaged, secrets)?);
-        Ok((count_contents(&reading)?, left.reverted_files(&reading)?, left, keys))
+    let shared_index = index.clone();
+    let (all, (reverted, count), skipped, keys) = blocking(move || {
+        let keys = secrets.skipped_keys(&shared_index)?;
+        let skipped = Arc::new(RestoreExclusions::new(&shared_index, damaged, secrets)?);
+        Ok((count_contents(&shared_index)?, skipped.reverted_files(&shared_index)?, skipped, keys))
     })
     .await?;
     lost::note("older version", &reverted, count, "--json lists them");
@@ -258,8 +254,8 @@ async fn restore(
         Output::note(format_args!("note: skipped the access key {key}: it is encrypted with another cluster secret"));
     }
     report.left_out_keys = keys;
-    let reading = index.clone();
-    if let count @ 1.. = blocking(move || rows::lifecycle_buckets(&reading)).await? {
+    let shared_index = index.clone();
+    if let count @ 1.. = blocking(move || rows::lifecycle_buckets(&shared_index)).await? {
         Output::note(format_args!(
             "note: {count} buckets have lifecycle rules, so the cluster starts in safe mode: review the rules, and then \
              run `ringmaster safe-mode off`"
@@ -267,22 +263,35 @@ async fn restore(
     }
 
     // Data is sent before metadata, so every restored file has its data even if the restore is interrupted.
-    let seen = progress.begin("sending", all.saturating_sub(left.contents.len() as u64));
-    send_contents(args, directory, &folder, &index, &left, &seen, &mut report).await?;
+    let counters = progress.begin("sending", all.saturating_sub(skipped.contents.len() as u64));
+    send_contents(args, directory, &folder, &index, &skipped, &counters, &mut report).await?;
     progress.begin("sending users, files and shares", 0);
-    let (nodes, counts) = send_rows(directory, &index, &left).await?;
+    let (nodes, counts) = send_rows(directory, &index, &skipped).await?;
     (report.contents, report.sent) = (report.contents + nodes, report.sent + nodes);
     report.count(&counts);
-    let Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups, bucket_rows } = counts;
+    let BackupRowCounts { entries, users, grants, versions, trash, retentions, properties, keys, groups, bucket_rows } =
+        counts;
     let retentions = retentions + bucket_rows;
     let contents = report.contents;
-    let done = Done { backup, entries, users, grants, contents, versions, trash, retentions, properties, keys, groups };
+    let done = RestoreDoneRequest {
+        backup,
+        entries,
+        users,
+        grants,
+        contents,
+        versions,
+        trash,
+        retentions,
+        properties,
+        keys,
+        groups,
+    };
     directory.restore_done(&done).await?;
     Ok(report)
 }
 
-impl Report {
-    fn count(&mut self, counts: &Counts) {
+impl RestoreReport {
+    fn count(&mut self, counts: &BackupRowCounts) {
         (self.entries, self.users, self.grants) = (counts.entries, counts.users, counts.grants);
         (self.versions, self.trash) = (counts.versions, counts.trash);
         (self.retentions, self.properties, self.keys) = (counts.retentions, counts.properties, counts.keys);
@@ -291,7 +300,7 @@ impl Report {
 }
 
 /// Checks that the cluster can accept this backup, or was already restored from it.
-fn admit(status: &Status, index: &Index) -> Result<(), CliError> {
+fn check_target(status: &RestoreStatusResponse, index: &BackupIndex) -> Result<(), CliError> {
     if status.cluster_id == index.head.cluster_id {
         return Err(CliError::refused("the backup was taken from this same cluster")
             .hint("restore into a new cluster")
@@ -301,26 +310,34 @@ fn admit(status: &Status, index: &Index) -> Result<(), CliError> {
         return Err(CliError::refused("the backup is from a newer release than the new cluster")
             .hint(format!("run the new cluster with release {} or a newer one", index.head.release)));
     }
-    let ours = status.backup.as_deref() == Some(&index.sha256.to_string());
+    let same_backup = status.backup.as_deref() == Some(&index.sha256.to_string());
     match status.state {
-        State::InUse => Err(elsewhere("this cluster is in use: it already has accounts")),
-        State::Restoring if !ours => Err(elsewhere("another backup is being restored into this cluster")),
-        State::Restored if !ours => Err(elsewhere("this cluster was restored from another backup before")),
+        RestoreStateName::InUse => Err(needs_new_cluster("this cluster is in use: it already has accounts")),
+        RestoreStateName::Restoring if !same_backup => {
+            Err(needs_new_cluster("another backup is being restored into this cluster"))
+        }
+        RestoreStateName::Restored if !same_backup => {
+            Err(needs_new_cluster("this cluster was restored from another backup before"))
+        }
         _ => Ok(()),
     }
 }
 
-fn elsewhere(refused: &str) -> CliError {
-    CliError::refused(refused)
+fn needs_new_cluster(message: &str) -> CliError {
+    CliError::refused(message)
         .hint("start a new cluster in new data directories, and restore before the first signup")
         .hint("for a single machine: ringmaster serve NEW-DIR --restore BACKUP")
 }
 
 /// Builds the report for a restore that earlier runs have completed.
-fn tell_before(mut report: Report, status: &Status, index: &Index) -> anyhow::Result<Report> {
+fn report_earlier_restore(
+    mut report: RestoreReport,
+    status: &RestoreStatusResponse,
+    index: &BackupIndex,
+) -> anyhow::Result<RestoreReport> {
     report.restored_before = true;
     let mut bytes = 0_u64;
-    let mut counts = read_rows(index, &LeftOut::default(), &mut |_| Ok(()))?;
+    let mut counts = read_rows(index, &RestoreExclusions::default(), &mut |_| Ok(()))?;
     let unused = unused_contents(index, |_, _| false)?;
     index.each_extent(|id, extent| {
         bytes += if unused.contains(&id) { 0 } else { extent.size };
@@ -328,117 +345,44 @@ fn tell_before(mut report: Report, status: &Status, index: &Index) -> anyhow::Re
     })?;
     let all = count_contents(index)?.saturating_sub(unused.len() as u64);
     report.contents = all;
-    let of_backup = counts.entries + counts.versions;
-    if let Some(came) = status.came {
-        let Came { entries, users, grants, contents, versions, trash, retentions, properties, keys, groups } = came;
+    let in_backup = counts.entries + counts.versions;
+    if let Some(received) = status.came {
+        let RestoredRowCounts {
+            entries,
+            users,
+            grants,
+            contents,
+            versions,
+            trash,
+            retentions,
+            properties,
+            keys,
+            groups,
+        } = received;
         // The cluster counts the rows of buckets among the retention rules. None of them is ever left out.
         let (retentions, bucket_rows) = (retentions.saturating_sub(counts.bucket_rows), counts.bucket_rows);
-        counts = Counts { entries, users, grants, versions, trash, retentions, properties, keys, groups, bucket_rows };
+        counts = BackupRowCounts {
+            entries,
+            users,
+            grants,
+            versions,
+            trash,
+            retentions,
+            properties,
+            keys,
+            groups,
+            bucket_rows,
+        };
         report.contents = contents;
     }
     report.count(&counts);
-    report.left_out = of_backup.saturating_sub(counts.entries + counts.versions);
+    report.left_out = in_backup.saturating_sub(counts.entries + counts.versions);
     report.bytes = (report.contents == all).then_some(bytes);
     Ok(report)
 }
 
-/// Returns the subset of `contents` that the cluster does not have yet.
-async fn missing(directory: &Directory, contents: BTreeSet<ContentId>) -> Result<BTreeSet<ContentId>, CliError> {
-    let contents: Vec<String> = contents.iter().map(ContentId::to_string).collect();
-    let mut missing = BTreeSet::new();
-    for asked in contents.chunks(ASKED_AT_ONCE) {
-        let found = directory.restore_missing(asked.to_vec()).await?;
-        missing.extend(found.iter().filter_map(|id| ContentId::parse(id)));
-    }
-    Ok(missing)
-}
-
-/// Sends the tree nodes, and all rows that are not contents. Returns the counts of both.
-async fn send_rows(directory: &Directory, index: &Arc<Index>, left: &Arc<LeftOut>) -> Result<(u64, Counts), CliError> {
-    let (sender, mut batches) = tokio::sync::mpsc::channel::<anyhow::Result<Vec<Row>>>(2);
-    let (reading, left) = (index.clone(), left.clone());
-    let taken_at = query::cluster_time(&**index).map_err(anyhow::Error::from)?.0;
-    let counting = spawn_blocking(move || {
-        let send = &mut |batch| Ok(sender.blocking_send(Ok(batch))?);
-        let counted =
-            read_nodes(&reading, &left, send).and_then(|nodes| Ok((nodes, read_rows(&reading, &left, send)?)));
-        counted.map_err(|error| drop(sender.blocking_send(Err(error))))
-    });
-    while let Some(batch) = batches.recv().await {
-        directory.restore_rows(&Rows { backup: index.sha256.to_string(), rows: batch?, taken_at }).await?;
-    }
-    let counted = counting.await.map_err(|error| CliError::refused(error.to_string()))?;
-    counted.map_err(|()| CliError::refused("cannot read the complete index"))
-}
-
-async fn send_contents(
-    args: &Options,
-    directory: &Directory,
-    folder: &Folder,
-    index: &Arc<Index>,
-    left: &LeftOut,
-    seen: &Seen,
-    report: &mut Report,
-) -> Result<(), CliError> {
-    let (backup, parallel) = (index.sha256, args.parallel as usize);
-    let mut named = contents(index.clone(), ASKED_AT_ONCE);
-    let mut bytes = 0;
-    loop {
-        let mut batch = Vec::new();
-        while batch.len() < ASKED_AT_ONCE
-            && let Some(named) = named.recv().await
-        {
-            let named = named?;
-            if !left.contents.contains(&named.content_id) {
-                batch.push(named);
-            }
-        }
-        if batch.is_empty() {
-            report.bytes = Some(bytes);
-            return Ok(());
-        }
-        report.contents += batch.len() as u64;
-        bytes += batch.iter().map(|named| named.size).sum::<u64>();
-        let missing = missing(directory, batch.iter().map(|named| named.content_id).collect()).await?;
-        let (wanted, there): (Vec<_>, Vec<_>) =
-            batch.into_iter().partition(|named| missing.contains(&named.content_id));
-        let done = |size: u64| {
-            seen.files.fetch_add(1, Ordering::Relaxed);
-            seen.bytes.fetch_add(size, Ordering::Relaxed);
-        };
-        there.iter().for_each(|named| done(named.size));
-        let mut sending = stream::iter(wanted)
-            .map(|named| send_content(directory, folder, &backup, named))
-            .buffer_unordered(parallel)
-            .boxed();
-        while let Some(size) = sending.try_next().await? {
-            report.sent += 1;
-            done(size);
-        }
-    }
-}
-
-/// Uploads one content and returns its size.
-async fn send_content(
-    directory: &Directory,
-    folder: &Folder,
-    backup: &Sha256,
-    named: NamedContent,
-) -> Result<u64, CliError> {
-    let paths: Vec<PathBuf> = named.blobs.iter().map(|blob| folder.blob_path(*blob)).collect();
-    let shown = paths.first().map(|path| path.display().to_string()).unwrap_or_default();
-    let source = Source::files(&shown, named.size, named.sha256, paths);
-    let sent = directory.restore_content(backup, named.content_id, &named.row, source).await;
-    sent.map_err(|error| {
-        let error = CliError::from(error).about(&shown);
-        // The data passed verification earlier in this run, so it was damaged since.
-        if error.is(Code::ChecksumMismatch) { error.hint(ADVICE) } else { error }
-    })?;
-    Ok(named.size)
-}
-
 /// Counts the contents in a backup.
-fn count_contents(index: &Index) -> anyhow::Result<u64> {
+fn count_contents(index: &BackupIndex) -> anyhow::Result<u64> {
     let mut count = 0;
     index.each(Table::Contents, |_, value| {
         count += u64::from(restored::is_backed_up(index, value)?);
@@ -447,7 +391,7 @@ fn count_contents(index: &Index) -> anyhow::Result<u64> {
     Ok(count)
 }
 
-fn describe(report: &Report) -> String {
+fn describe(report: &RestoreReport) -> String {
     let mut text = String::new();
     if report.restored_before {
         text.push_str("this backup was already restored into this cluster; nothing was sent\n");
@@ -457,8 +401,8 @@ fn describe(report: &Report) -> String {
     let bytes = report.bytes.map_or_else(String::new, |bytes| format!(" ({bytes} bytes)"));
     text.push_str(&format!("contents:  {}{bytes}, {} sent now\n", report.contents, report.sent));
     if report.left_out > 0 {
-        let named = if report.restored_before { "" } else { ", listed above" };
-        text.push_str(&format!("skipped:   {} damaged files{named}\n", report.left_out));
+        let suffix = if report.restored_before { "" } else { ", listed above" };
+        text.push_str(&format!("skipped:   {} damaged files{suffix}\n", report.left_out));
     }
     text.push_str(&format!(
         "entries:   {}\nusers:     {}\ngroups:    {}\nshares:    {}\nversions:  {} older\n\

@@ -4,13 +4,13 @@ use std::time::Duration;
 use super::replication::{at_risk, summary};
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::{Session, parse_duration};
-use crate::table::{Table, counted, human_size, or_dash};
-use ringmaster_protocol::admin::{Drain, Restart, RingPlan, RingStatus, Scrubbing};
-use ringmaster_protocol::api::{Replication, Ring, ServerInfo, ServerState};
+use crate::session::{CliSession, parse_duration};
+use crate::table::{TextTable, counted, human_size, or_dash};
+use ringmaster_protocol::admin::{DrainRequest, RestartRequest, RingPlan, RingStatus, ScrubResponse};
+use ringmaster_protocol::api::{ReplicationResponse, RingInfo, ServerInfo, ServerStateName};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum RingCommand {
     /// Show the file servers, the ring order and under-replicated files
     #[command(visible_aliases = ["show", "list", "ls"])]
     Status,
@@ -66,24 +66,24 @@ pub(crate) enum Command {
     },
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: RingCommand, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     match command {
-        Command::Status => {
+        RingCommand::Status => {
             let ring = directory.ring_status().await?;
             if session.out.json {
-                session.out.answer(&ring, |_| String::new());
+                session.out.result(&ring, |_| String::new());
             } else {
                 let replication = directory.replication().await?;
                 session
                     .out
-                    .answer(&ring, |status| picture(&status.ring, &replication) + &disks(status) + &machines(status));
+                    .result(&ring, |status| overview(&status.ring, &replication) + &disks(status) + &machines(status));
             }
         }
-        Command::Drain { server, cancel } => {
+        RingCommand::Drain { server, cancel } => {
             let before = directory.ring_status().await.map(|status| status.warnings).unwrap_or_default();
-            let drained = directory.drain(&Drain { server_id: server, cancel }).await;
-            session.out.done(&drained.map_err(|error| about(server, error))?, standing);
+            let drained = directory.drain(&DrainRequest { server_id: server, cancel }).await;
+            session.out.success(&drained.map_err(|error| server_error(server, error))?, describe_server);
             // The drain has started, so a failure to describe it is no failure of the command.
             if !cancel
                 && !session.out.json
@@ -93,17 +93,17 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
                 consequences.for_each(|warning| Output::note(format!("warning: {warning}")));
             }
         }
-        Command::Restart { server, within, cancel } => {
+        RingCommand::Restart { server, within, cancel } => {
             let within_ms = if cancel { 0 } else { u64::try_from(within.as_millis()).unwrap_or(u64::MAX) };
-            let announced = directory.restart(&Restart { server_id: server, within_ms }).await;
-            session.out.done(&announced.map_err(|error| about(server, error))?, standing);
+            let announced = directory.restart(&RestartRequest { server_id: server, within_ms }).await;
+            session.out.success(&announced.map_err(|error| server_error(server, error))?, describe_server);
         }
-        Command::Remove { server } => {
+        RingCommand::Remove { server } => {
             // The default hint for this error code is about directories.
-            directory.remove_server(server).await.map_err(|error| about(server, error).without_hints())?;
+            directory.remove_server(server).await.map_err(|error| server_error(server, error).without_hints())?;
         }
-        Command::Plan { without } => session.out.answer(&directory.ring_plan(&without).await?, planned),
-        Command::Rebalance { stop } => {
+        RingCommand::Plan { without } => session.out.result(&directory.ring_plan(&without).await?, describe_plan),
+        RingCommand::Rebalance { stop } => {
             directory.rebalance(stop).await?;
             if !stop && session.out.shows_progress() {
                 Output::note("rebalance started: `ringmaster replication status` shows its progress");
@@ -113,9 +113,9 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
                 rebalance_limits(&status.ring).into_iter().for_each(Output::note);
             }
         }
-        Command::Scrub { server } => {
+        RingCommand::Scrub { server } => {
             let scrubbing = directory.scrub(server).await?;
-            session.out.done(&scrubbing, begun);
+            session.out.success(&scrubbing, describe_scrub);
             if !session.out.json {
                 for failure in &scrubbing.failed {
                     Output::note(format!("file server {}: {}", failure.server_id, failure.reason));
@@ -132,15 +132,15 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
 }
 
 /// Describes the conditions that limit or delay a rebalance, and their remedies.
-fn rebalance_limits(ring: &Ring) -> Vec<String> {
+fn rebalance_limits(ring: &RingInfo) -> Vec<String> {
     let limit = |server: &ServerInfo| {
         let (id, holds_copies) = (server.server_id, server.primaries > 0 || server.backups > 0);
         match server.state {
-            ServerState::Down | ServerState::Draining if holds_copies || server.stale > 0 => Some(format!(
+            ServerStateName::Down | ServerStateName::Draining if holds_copies || server.stale > 0 => Some(format!(
                 "file server {id} is {}: the rebalance waits until its copies are back or have been replaced",
                 state(server)
             )),
-            ServerState::Down | ServerState::Draining => None,
+            ServerStateName::Down | ServerStateName::Draining => None,
             _ if server.stale > 0 => {
                 Some(format!("the rebalance waits until file server {id} has verified its copies"))
             }
@@ -151,8 +151,8 @@ fn rebalance_limits(ring: &Ring) -> Vec<String> {
                 "file server {id} is full: it receives no files, and gives up only those above its share. To move more, \
                  run `ringmaster ring drain {id}`"
             )),
-            ServerState::Suspect => Some(format!("file server {id} does not respond, so it is left out")),
-            ServerState::Up => None,
+            ServerStateName::Suspect => Some(format!("file server {id} does not respond, so it is left out")),
+            ServerStateName::Up => None,
         }
     };
     let sole_copies = (ring.copies == 1).then(|| {
@@ -163,7 +163,7 @@ fn rebalance_limits(ring: &Ring) -> Vec<String> {
     ring.servers.iter().filter_map(limit).chain(sole_copies).collect()
 }
 
-fn planned(plan: &RingPlan) -> String {
+fn describe_plan(plan: &RingPlan) -> String {
     let mut text = match plan.unreadable {
         0 => "all files would remain readable\n".to_owned(),
         parts => format!("{} in {parts} extents would be unreadable\n", human_size(plan.unreadable_bytes)),
@@ -173,19 +173,20 @@ fn planned(plan: &RingPlan) -> String {
             text += &format!("  {owner}:{path}\n");
         }
     }
-    let room = plan.room.map(|room| format!(", which have {} free", human_size(room))).unwrap_or_default();
+    let free_space =
+        plan.room.map(|free_space| format!(", which have {} free", human_size(free_space))).unwrap_or_default();
     text + &format!(
-        "{} in {} copies would be rebuilt on the other servers{room}\n",
+        "{} in {} copies would be rebuilt on the other servers{free_space}\n",
         human_size(plan.bytes),
         plan.copies
     )
 }
 
-fn about(server: u64, error: ringmaster_client::ClientError) -> CliError {
+fn server_error(server: u64, error: ringmaster_client::ClientError) -> CliError {
     CliError::from(error).about(format!("file server {server}"))
 }
 
-fn begun(scrubbing: &Scrubbing) -> String {
+fn describe_scrub(scrubbing: &ScrubResponse) -> String {
     match scrubbing.started.as_slice() {
         [] => "no file server is up\n".to_owned(),
         started => {
@@ -195,29 +196,30 @@ fn begun(scrubbing: &Scrubbing) -> String {
     }
 }
 
-fn standing(server: &ServerInfo) -> String {
+fn describe_server(server: &ServerInfo) -> String {
     let rest = notes(server);
     let rest = if rest.is_empty() { rest } else { format!(": {rest}") };
     format!("file server {} is {}{rest}\n", server.server_id, state(server))
 }
 
 /// Renders the file servers, the repair progress and the files at risk.
-pub(super) fn picture(ring: &Ring, replication: &Replication) -> String {
+pub(super) fn overview(ring: &RingInfo, replication: &ReplicationResponse) -> String {
     describe(ring) + "\n" + &summary(replication) + &at_risk(&replication.at_risk)
 }
 
-/// The disks under their machines, if any process has several. These share a URL, so the main table does not tell them apart.
+/// The disks under their machines, if any process has several. These share a URL, so the main table does not tell them
+/// apart.
 fn disks(status: &RingStatus) -> String {
     let servers = &status.ring.servers;
     if servers.iter().map(|server| &server.url).collect::<BTreeSet<_>>().len() == servers.len() {
         return String::new();
     }
     let mut table =
-        Table::with_titles(&[false, false, false, true, true], &["MACHINE", "DISK", "STATE", "USED", "CAPACITY"]);
+        TextTable::with_titles(&[false, false, false, true, true], &["MACHINE", "DISK", "STATE", "USED", "CAPACITY"]);
     for machine in &status.machines {
         let own = || servers.iter().filter(|server| machine.servers.contains(&server.server_id));
-        let sum = |of: fn(&ServerInfo) -> u64| human_size(own().map(of).fold(0, u64::saturating_add));
-        let up = own().filter(|server| server.state == ServerState::Up).count();
+        let sum = |field: fn(&ServerInfo) -> u64| human_size(own().map(field).fold(0, u64::saturating_add));
+        let up = own().filter(|server| server.state == ServerStateName::Up).count();
         let summary = format!("{up} of {} up", own().count());
         table.row(vec![
             machine.name.clone(),
@@ -257,10 +259,10 @@ fn machines(status: &RingStatus) -> String {
 
 pub(super) fn state(server: &ServerInfo) -> &'static str {
     match server.state {
-        ServerState::Up => "up",
-        ServerState::Suspect => "suspect",
-        ServerState::Down => "down",
-        ServerState::Draining => "draining",
+        ServerStateName::Up => "up",
+        ServerStateName::Suspect => "suspect",
+        ServerStateName::Down => "down",
+        ServerStateName::Draining => "draining",
     }
 }
 
@@ -275,40 +277,40 @@ fn notes(server: &ServerInfo) -> String {
     }
     if server.drained {
         notes.push("empty: safe to stop".to_owned());
-    } else if server.moving > 0 && server.state == ServerState::Down {
+    } else if server.moving > 0 && server.state == ServerStateName::Down {
         notes.push(format!("{} to rebuild", counted(server.moving, "copy", "copies")));
     } else if server.moving > 0 {
         notes.push(format!("{} copies to move", server.moving));
     }
-    if let Some(why) = &server.held_up {
-        notes.push(format!("blocked: {why}"));
+    if let Some(reason) = &server.held_up {
+        notes.push(format!("blocked: {reason}"));
     }
     if let Some(checking) = &server.checking {
         let damaged = if checking.damaged > 0 { format!(", {} damaged", checking.damaged) } else { String::new() };
         notes.push(format!("scrubbing: {} of {} copies{damaged}", checking.copies, checking.of));
     }
-    if server.stale > 0 && server.state != ServerState::Down {
+    if server.stale > 0 && server.state != ServerStateName::Down {
         notes.push(format!("{} copies to verify", server.stale));
     }
-    if let Some(why) = &server.cannot_write {
-        notes.push(format!("accepts no new files: disk not writable ({why})"));
-    } else if server.full && server.state != ServerState::Down {
+    if let Some(reason) = &server.cannot_write {
+        notes.push(format!("accepts no new files: disk not writable ({reason})"));
+    } else if server.full && server.state != ServerStateName::Down {
         notes.push("accepts no new files: disk full".to_owned());
     }
-    if server.leaving && server.state == ServerState::Down {
+    if server.leaving && server.state == ServerStateName::Down {
         notes.push("was draining".to_owned());
     }
     notes.join(", ")
 }
 
 /// Renders the servers in ring order. Servers outside the ring come last.
-fn describe(ring: &Ring) -> String {
+fn describe(ring: &RingInfo) -> String {
     let mut servers: Vec<_> = ring.servers.iter().collect();
     servers.sort_by_key(|server| {
-        let place = ring.order.iter().position(|server_id| *server_id == server.server_id);
-        (place.unwrap_or(usize::MAX), server.server_id)
+        let position = ring.order.iter().position(|server_id| *server_id == server.server_id);
+        (position.unwrap_or(usize::MAX), server.server_id)
     });
-    let mut table = Table::with_titles(
+    let mut table = TextTable::with_titles(
         &[true, false, true, true, true, true, true, true],
         &["SERVER", "STATE", "EPOCH", "SUCCESSOR", "PRIMARIES", "BACKUPS", "USED", "CAPACITY", "ZONE", "URL", "NOTES"],
     );
@@ -336,7 +338,7 @@ fn describe(ring: &Ring) -> String {
 mod tests {
     use super::*;
 
-    fn server(state: ServerState, moving: u64) -> ServerInfo {
+    fn server(state: ServerStateName, moving: u64) -> ServerInfo {
         ServerInfo {
             server_id: 3,
             url: "http://a".to_owned(),
@@ -351,8 +353,8 @@ mod tests {
             down_since: None,
             awaited_ms: None,
             stale: 0,
-            leaving: state == ServerState::Draining,
-            drained: state == ServerState::Draining && moving == 0,
+            leaving: state == ServerStateName::Draining,
+            drained: state == ServerStateName::Draining && moving == 0,
             moving,
             held_up: None,
             checking: None,
@@ -364,9 +366,12 @@ mod tests {
     #[test]
     fn disks_are_listed_under_their_machine() {
         let disk = |server_id, state| ServerInfo { server_id, capacity: 1 << 30, ..server(state, 0) };
-        let ring =
-            Ring { copies: 2, order: vec![1], servers: vec![disk(1, ServerState::Up), disk(2, ServerState::Down)] };
-        let machine = ringmaster_protocol::admin::Machine::new("nas".to_owned(), vec![1, 2]);
+        let ring = RingInfo {
+            copies: 2,
+            order: vec![1],
+            servers: vec![disk(1, ServerStateName::Up), disk(2, ServerStateName::Down)],
+        };
+        let machine = ringmaster_protocol::admin::MachineInfo::new("nas".to_owned(), vec![1, 2]);
         let mut status = RingStatus::new(ring, 1, vec![machine], Vec::new());
         status.paths.insert("2".to_owned(), "/mnt/b".to_owned());
         let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -382,35 +387,43 @@ mod tests {
 
     #[test]
     fn a_rebalance_names_the_servers_that_limit_it() {
-        let limits = |server| rebalance_limits(&Ring { copies: 2, order: vec![3], servers: vec![server] }).concat();
-        assert_eq!(limits(server(ServerState::Up, 0)), "");
-        assert!(limits(ServerInfo { full: true, ..server(ServerState::Up, 0) }).contains("ring drain 3"));
+        let limits = |server| rebalance_limits(&RingInfo { copies: 2, order: vec![3], servers: vec![server] }).concat();
+        assert_eq!(limits(server(ServerStateName::Up, 0)), "");
+        assert!(limits(ServerInfo { full: true, ..server(ServerStateName::Up, 0) }).contains("ring drain 3"));
         assert!(
-            limits(ServerInfo { backups: 1, ..server(ServerState::Down, 1) }).contains("is down: the rebalance waits")
+            limits(ServerInfo { backups: 1, ..server(ServerStateName::Down, 1) })
+                .contains("is down: the rebalance waits")
         );
-        assert_eq!(limits(server(ServerState::Down, 0)), "", "it holds nothing");
+        assert_eq!(limits(server(ServerStateName::Down, 0)), "", "it holds nothing");
     }
 
     #[test]
-    fn a_server_that_takes_no_files_says_why() {
-        let full = ServerInfo { full: true, ..server(ServerState::Up, 0) };
+    fn explains_why_a_server_rejects_files() {
+        let full = ServerInfo { full: true, ..server(ServerStateName::Up, 0) };
         assert_eq!(notes(&full), "accepts no new files: disk full");
         let broken = ServerInfo { cannot_write: Some("Read-only file system".to_owned()), ..full };
         assert_eq!(notes(&broken), "accepts no new files: disk not writable (Read-only file system)");
     }
 
     #[test]
-    fn a_server_that_is_being_emptied_says_when_it_may_be_stopped() {
-        assert_eq!(standing(&server(ServerState::Draining, 5)), "file server 3 is draining: 5 copies to move\n");
-        assert_eq!(standing(&server(ServerState::Draining, 0)), "file server 3 is draining: empty: safe to stop\n");
-        assert_eq!(standing(&server(ServerState::Up, 0)), "file server 3 is up\n");
+    fn shows_when_a_draining_server_is_safe_to_stop() {
+        assert_eq!(
+            describe_server(&server(ServerStateName::Draining, 5)),
+            "file server 3 is draining: 5 copies to move\n"
+        );
+        assert_eq!(
+            describe_server(&server(ServerStateName::Draining, 0)),
+            "file server 3 is draining: empty: safe to stop\n"
+        );
+        assert_eq!(describe_server(&server(ServerStateName::Up, 0)), "file server 3 is up\n");
     }
 
     #[test]
-    fn a_server_that_is_down_says_since_when_and_what_is_left() {
-        let down = ServerInfo { down_since: Some("2026-11-22T10:00:00.000Z".into()), ..server(ServerState::Down, 7) };
+    fn shows_downtime_and_copies_to_rebuild() {
+        let down =
+            ServerInfo { down_since: Some("2026-11-22T10:00:00.000Z".into()), ..server(ServerStateName::Down, 7) };
         assert_eq!(notes(&down), "down since 2026-11-22T10:00:00.000Z, 7 copies to rebuild");
-        let back = ServerInfo { stale: 2, ..server(ServerState::Up, 0) };
+        let back = ServerInfo { stale: 2, ..server(ServerStateName::Up, 0) };
         assert_eq!(notes(&back), "2 copies to verify");
     }
 }

@@ -1,18 +1,18 @@
-use super::Tally;
+use super::ErrorTally;
 use crate::error::CliError;
-use crate::remote::Remote;
-use crate::session::Session;
-use ringmaster_protocol::api::Delete;
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use ringmaster_protocol::api::DeleteRequest;
 
 /// Move files and directories to the trash
 ///
 /// Inside a versioned bucket, files get delete markers instead. Where `ringmaster retention` shows no trash, as in an
 /// unversioned bucket that was created through S3, they are deleted permanently.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct RmArgs {
     /// Files or directories to delete
     #[arg(required = true, value_name = "REMOTE")]
-    files: Vec<Remote>,
+    files: Vec<RemoteArg>,
     /// Delete directories and their contents
     #[arg(short, long)]
     recursive: bool,
@@ -27,11 +27,11 @@ pub(crate) struct Args {
     lock_token: Option<String>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: RmArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
-    let mut tally = Tally::default();
+    let mut tally = ErrorTally::default();
     for file in &args.files {
-        let delete = Delete {
+        let delete = DeleteRequest {
             file: file.name(),
             recursive: args.recursive,
             permanently: args.permanently,
@@ -49,7 +49,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         if args.files.len() == 1 {
             return Err(error);
         }
-        if !tally.goes_on_after(&session.out, &error) {
+        if !tally.continues_after(&session.out, &error) {
             break;
         }
     }

@@ -3,12 +3,12 @@ use std::io::{IsTerminal, stdin};
 use super::trash::confirm;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::Session;
+use crate::session::CliSession;
 use crate::table::{human_seconds, human_size};
-use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
+use ringmaster_protocol::safe_mode::{SafeModeChange, SafeModeResponse};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum SafeModeCommand {
     /// Show whether safe mode is on, why, and which deletions are pending
     #[command(visible_alias = "show")]
     Status,
@@ -30,12 +30,14 @@ pub(crate) enum Command {
     },
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: SafeModeCommand, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     match command {
-        Command::Status => session.out.answer(&directory.safe_mode().await?, describe),
-        Command::On { note } => session.out.done(&directory.set_safe_mode(&SafeModeChange::on(note)).await?, describe),
-        Command::Off { yes } => {
+        SafeModeCommand::Status => session.out.result(&directory.safe_mode().await?, describe),
+        SafeModeCommand::On { note } => {
+            session.out.success(&directory.set_safe_mode(&SafeModeChange::on(note)).await?, describe)
+        }
+        SafeModeCommand::Off { yes } => {
             let before = directory.safe_mode().await?;
             let releases_data = before.on || before.unconfirmed_orphans > 0;
             if releases_data && !yes && stdin().is_terminal() {
@@ -43,24 +45,24 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
                 let question = if before.on { "Turn safe mode off?" } else { "Accept the index as correct?" };
                 confirm(format!("{question} [y/N]")).await?;
             } else if releases_data && !session.out.json {
-                session.out.done(&before, details);
+                session.out.success(&before, details);
             }
             let after = directory.set_safe_mode(&SafeModeChange::off(&before)).await?;
-            session.out.done(&after, |after| headline(after).to_owned());
+            session.out.success(&after, |after| headline(after).to_owned());
         }
     }
     Ok(())
 }
 
-const fn headline(state: &SafeMode) -> &'static str {
+const fn headline(state: &SafeModeResponse) -> &'static str {
     if state.on { "safe mode is on: no stored data is deleted\n" } else { "safe mode is off\n" }
 }
 
-fn describe(state: &SafeMode) -> String {
+fn describe(state: &SafeModeResponse) -> String {
     headline(state).to_owned() + &details(state)
 }
 
-fn details(state: &SafeMode) -> String {
+fn details(state: &SafeModeResponse) -> String {
     let causes = state.causes.iter().map(|cause| format!("cause ({}): {}\n", cause.reason, cause.detail));
     let at_least = if state.truncated { "at least " } else { "" };
     let unconfirmed = match state.unconfirmed_orphans {

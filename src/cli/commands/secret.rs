@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use url::Url;
 
 use crate::error::CliError;
-use crate::session::Session;
-use ringmaster_client::{ClientError, Directory, ErrorKind};
+use crate::session::CliSession;
+use ringmaster_client::{ClientError, ClientErrorKind, DirectoryClient};
 use ringmaster_config::DirectoryConfig;
 use ringmaster_protocol::key_ring::KeyRing;
 
@@ -48,12 +48,12 @@ pub(super) struct OperatorArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "config")]
     secret_file: Option<PathBuf>,
     /// Peer URLs of the directory nodes (`node.peer_advertise`), if --config is not given
-    #[arg(long, value_name = "URL,…", value_delimiter = ',', default_value = MEMBERS)]
+    #[arg(long, value_name = "URL,…", value_delimiter = ',', default_value = DEFAULT_MEMBERS)]
     members: Vec<Url>,
 }
 
 /// The peer URLs of a local cluster.
-pub(super) const MEMBERS: &str = "https://127.0.0.1:4041,https://127.0.0.1:4042,https://127.0.0.1:4043";
+pub(super) const DEFAULT_MEMBERS: &str = "https://127.0.0.1:4041,https://127.0.0.1:4042,https://127.0.0.1:4043";
 
 impl OperatorArgs {
     /// The node's configuration, if one is named.
@@ -61,7 +61,7 @@ impl OperatorArgs {
         self.config.as_deref()
     }
 
-    pub(super) fn client(&self, session: &Session) -> Result<Directory, CliError> {
+    pub(super) fn client(&self, session: &CliSession) -> Result<DirectoryClient, CliError> {
         let (ring, members) = self.read()?;
         session.operator(members, &ring)
     }
@@ -83,8 +83,8 @@ impl OperatorArgs {
 }
 
 /// Converts an error, adding a hint if the directory nodes have a different secret.
-pub(super) fn strangers_hint(error: ClientError) -> CliError {
-    if matches!(error.kind(), ErrorKind::Local(std::io::ErrorKind::InvalidData)) {
+pub(super) fn wrong_secret_hint(error: ClientError) -> CliError {
+    if matches!(error.kind(), ClientErrorKind::Local(std::io::ErrorKind::InvalidData)) {
         return CliError::refused("the directory nodes have a different cluster secret").hint(
             "give this cluster's secret with --config or --secret-file, and check that the URLs are peer \
                  URLs",
@@ -100,7 +100,8 @@ fn load(path: &Path) -> Result<DirectoryConfig, CliError> {
 
 /// Creates a new file that only its owner can read.
 pub(super) fn write(file: &Path, bytes: &[u8]) -> Result<(), CliError> {
-    let made = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
-    made.and_then(|mut made| made.write_all(bytes).and_then(|()| made.sync_all()))
+    let created = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
+    created
+        .and_then(|mut created| created.write_all(bytes).and_then(|()| created.sync_all()))
         .map_err(|error| CliError::local(format!("cannot write {}", file.display()), &error))
 }

@@ -20,11 +20,11 @@ pub(crate) struct ConfigArgs {
 
 /// Run a complete server in one process, alone or as part of a cluster
 ///
-/// Serves the web page, the HTTP API, S3 and WebDAV. DIR holds the files, the accounts and two configuration files that you
-/// may edit. The first start creates the account `admin` and prints its password.
+/// Serves the web page, the HTTP API, S3 and WebDAV. DIR holds the files, the accounts and two configuration files that
+/// you may edit. The first start creates the account `admin` and prints its password.
 ///
-/// One machine keeps one copy of each file. To grow, restart with --at ADDRESS, then start two more machines with --join.
-/// Each file then has two copies, and the cluster survives the failure of any one machine.
+/// One machine keeps one copy of each file. To grow, restart with --at ADDRESS, then start two more machines with
+/// --join. Each file then has two copies, and the cluster survives the failure of any one machine.
 ///
 /// A new server that listens on a network accepts signups by invitation only.
 #[derive(Debug, clap::Args)]
@@ -34,8 +34,8 @@ pub(crate) struct ServeArgs {
     pub(super) folder: PathBuf,
     /// Store files on this disk: an empty folder on a file system of its own; may be repeated
     ///
-    /// It is saved in DIR/fileserver.toml as server.data_dirs. Edit that list and send SIGHUP to add or remove a disk while
-    /// the others serve.
+    /// It is saved in DIR/fileserver.toml as server.data_dirs. Edit that list and send SIGHUP to add or remove a disk
+    /// while the others serve.
     #[arg(long = "disk", value_name = "FOLDER")]
     pub(super) disks: Vec<PathBuf>,
     /// Accept disks that share a file system, or are on the root file system

@@ -2,27 +2,27 @@ use serde::Serialize;
 use url::Url;
 
 use crate::commands::link;
-use crate::commands::ls::whole_name;
+use crate::commands::ls::qualified_path;
 use crate::commands::stat::permission;
 use crate::error::{CliError, if_not_found};
 use crate::output::Output;
-use crate::remote::Remote;
-use crate::session::Session;
-use crate::table::{Table, human_size};
-use ringmaster_client::Page;
-use ringmaster_protocol::accounts::SetAccount;
-use ringmaster_protocol::api::{Kind, Listing};
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use crate::table::{TextTable, human_size};
+use ringmaster_client::PageOptions;
+use ringmaster_protocol::accounts::SetAccountRequest;
+use ringmaster_protocol::api::{EntryKindName, EntryList};
+use ringmaster_protocol::escape::escape_name;
 use ringmaster_protocol::links::LinkInfo;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::sharing::{AnswerShare, SharePermission, Shares, WaitingShares};
-use ringmaster_protocol::shown::shown;
+use ringmaster_protocol::sharing::{PendingShareList, ShareDecisionRequest, ShareList, SharePermission};
 
 /// List what is shared with you, or who can access one of your files
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct SharesArgs {
     /// Show the users, groups and public links that give access to this file or directory of yours
     #[arg(value_name = "REMOTE")]
-    file: Option<Remote>,
+    file: Option<RemoteArg>,
     /// List pending shares, which stay hidden until you accept them
     #[arg(long, conflicts_with = "file")]
     waiting: bool,
@@ -34,28 +34,28 @@ pub(crate) struct Args {
     decline: Option<u64>,
     /// Require your approval for shares from users who are in none of your groups
     #[arg(long, value_name = "on|off", conflicts_with_all = ["file", "waiting", "accept", "decline"])]
-    ask_first: Option<Switch>,
+    ask_first: Option<OnOffArg>,
     /// The path in `shares list REMOTE`
     // Not a subcommand, because `shares list` alone means the path /list.
     #[arg(hide = true)]
-    listed: Option<Remote>,
+    listed: Option<RemoteArg>,
 }
 
 /// Everything that gives others access to one entry.
 #[derive(Serialize)]
-struct Access {
+struct SharesAndLinks {
     #[serde(flatten)]
-    shares: Shares,
+    shares: ShareList,
     links: Vec<LinkInfo>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Switch {
+enum OnOffArg {
     On,
     Off,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: SharesArgs, session: &CliSession) -> Result<(), CliError> {
     let is_verb = ["list", "ls", "show"].iter().any(|verb| verb.parse().ok() == args.file);
     if let Some(extra) = args.listed.as_ref().filter(|_| !is_verb) {
         return Err(CliError::usage(format!("unexpected argument {extra}: give one path")));
@@ -63,14 +63,14 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let may_mean_listing = is_verb && args.listed.is_none();
     let directory = session.directory()?;
     if let Some(switch) = args.ask_first {
-        return Ok(directory.set_account(&SetAccount { asks_first: switch == Switch::On }).await?);
+        return Ok(directory.set_account(&SetAccountRequest { asks_first: switch == OnOffArg::On }).await?);
     }
     if let Some(file_id) = args.accept.or(args.decline) {
-        let answered = directory.answer_share(&AnswerShare { file_id, accept: args.accept.is_some() }).await;
-        return answered.map_err(if_not_found("`ringmaster shares --waiting` lists the pending shares"));
+        let result = directory.answer_share(&ShareDecisionRequest { file_id, accept: args.accept.is_some() }).await;
+        return result.map_err(if_not_found("`ringmaster shares --waiting` lists the pending shares"));
     }
     if args.waiting {
-        session.out.answer(&directory.waiting_shares().await?, waiting);
+        session.out.result(&directory.waiting_shares().await?, describe_pending);
         return Ok(());
     }
     if let Some(file) = args.listed.or(args.file) {
@@ -86,13 +86,13 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         if shares.shares.is_empty() && links.is_empty() && session.out.shows_progress() {
             Output::note(format_args!("{file} is not shared and has no public links"));
         }
-        session.out.answer(&Access { shares, links }, |access| describe(access, &base));
+        session.out.result(&SharesAndLinks { shares, links }, |access| describe(access, &base));
         return Ok(());
     }
-    let mut page = Page::default();
+    let mut page = PageOptions::default();
     loop {
         let listing = directory.shared(&page).await?;
-        session.out.answer(&listing, received);
+        session.out.result(&listing, describe_received);
         match listing.next_cursor {
             Some(cursor) if !session.out.is_closed() => page.cursor = Some(cursor),
             _ => break,
@@ -107,21 +107,22 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     Ok(())
 }
 
-const fn may(permission: SharePermission) -> &'static str {
+const fn permission_name(permission: SharePermission) -> &'static str {
     match permission {
         SharePermission::Read => "read",
         SharePermission::Write => "write",
     }
 }
 
-fn waiting(page: &WaitingShares) -> String {
-    let mut table = Table::with_titles(&[true, false, false, false, true], &["ID", "FROM", "ACCESS", "NAME", "SIZE"]);
+fn describe_pending(page: &PendingShareList) -> String {
+    let mut table =
+        TextTable::with_titles(&[true, false, false, false, true], &["ID", "FROM", "ACCESS", "NAME", "SIZE"]);
     for share in &page.shares {
-        let name = if share.name.is_empty() { "(all files)".into() } else { shown(&share.name) };
+        let name = if share.name.is_empty() { "(all files)".into() } else { escape_name(&share.name) };
         table.row(vec![
             share.file_id.to_string(),
             share.owner.clone(),
-            may(share.permission).to_owned(),
+            permission_name(share.permission).to_owned(),
             if share.size.is_some() { name.into_owned() } else { format!("{name}/") },
             share.size.map(human_size).unwrap_or_default(),
         ]);
@@ -129,13 +130,13 @@ fn waiting(page: &WaitingShares) -> String {
     table.render()
 }
 
-fn describe(access: &Access, base: &Url) -> String {
-    let mut table = Table::new(&[]);
+fn describe(access: &SharesAndLinks, base: &Url) -> String {
+    let mut table = TextTable::new(&[]);
     for share in &access.shares.shares {
-        let may = may(share.permission);
-        let whom = if share.group { format!("{} (group)", share.username) } else { share.username.clone() };
-        let said = if share.waits { "not accepted yet" } else { "" };
-        table.row(vec![whom, may.to_owned(), shown(&share.path).into_owned(), said.to_owned()]);
+        let granted = permission_name(share.permission);
+        let recipient = if share.group { format!("{} (group)", share.username) } else { share.username.clone() };
+        let remark = if share.waits { "not accepted yet" } else { "" };
+        table.row(vec![recipient, granted.to_owned(), escape_name(&share.path).into_owned(), remark.to_owned()]);
     }
     for found in &access.links {
         let expiry = found.expires_at.as_ref().map(|at| format!("expires {at}")).unwrap_or_default();
@@ -145,11 +146,11 @@ fn describe(access: &Access, base: &Url) -> String {
     table.render()
 }
 
-fn received(listing: &Listing) -> String {
-    let mut table = Table::new(&[]);
+fn describe_received(listing: &EntryList) -> String {
+    let mut table = TextTable::new(&[]);
     for stat in &listing.files {
-        let slash = if stat.kind == Kind::Directory { "/" } else { "" };
-        table.row(vec![permission(stat.permission).to_owned(), format!("{}{slash}", whole_name(stat))]);
+        let slash = if stat.kind == EntryKindName::Directory { "/" } else { "" };
+        table.row(vec![permission(stat.permission).to_owned(), format!("{}{slash}", qualified_path(stat))]);
     }
     table.render()
 }

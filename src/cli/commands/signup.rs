@@ -2,17 +2,17 @@ use std::path::PathBuf;
 
 use crate::error::CliError;
 use crate::password::PasswordArgs;
-use crate::session::Session;
-use ringmaster_protocol::accounts::Signup;
+use crate::session::CliSession;
+use ringmaster_protocol::accounts::SignupRequest;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::setup::SetupCode;
 
 /// Create an account
 ///
-/// The first account of a cluster is its admin. Creating it requires the setup code, which each directory node logs until
-/// then, or the cluster secret. `ringmaster serve` creates the first account itself.
+/// The first account of a cluster is its admin. Creating it requires the setup code, which each directory node logs
+/// until then, or the cluster secret. `ringmaster serve` creates the first account itself.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct SignupArgs {
     /// The name of the new account
     username: String,
     #[command(flatten)]
@@ -28,15 +28,15 @@ pub(crate) struct Args {
     invite: Option<String>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: SignupArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = super::login::anonymous(session, "signing up at")?;
     let setup_code = match &args.secret_file {
         Some(file) => Some(SetupCode::of(KeyRing::read(file)?.first()).to_string()),
         None => args.setup_code,
     };
     let password = args.password.password(true).await?;
-    let signup = Signup { username: args.username, password, setup_code, invite: args.invite };
+    let signup = SignupRequest { username: args.username, password, setup_code, invite: args.invite };
     let account = directory.signup(&signup).await?;
-    session.out.done(&account, |account| format!("signed up {} (user {})\n", account.username, account.user_id));
+    session.out.success(&account, |account| format!("signed up {} (user {})\n", account.username, account.user_id));
     Ok(())
 }

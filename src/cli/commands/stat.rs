@@ -2,55 +2,57 @@ use serde::Serialize;
 
 use crate::error::CliError;
 use crate::preserve::stored::link_target;
-use crate::remote::{Remote, modified};
-use crate::session::Session;
-use crate::table::Table;
-use ringmaster_protocol::api::{Kind, PermissionName, ReplicaRole};
-use ringmaster_protocol::buckets::MarkedStat;
-use ringmaster_protocol::fs::{InodeKind, Posix};
-use ringmaster_protocol::shown::shown;
+use crate::remote::{RemoteArg, modified};
+use crate::session::CliSession;
+use crate::table::TextTable;
+use ringmaster_protocol::api::{EntryKindName, PermissionName, ReplicaRole};
+use ringmaster_protocol::buckets::EntryInfoWithAcl;
+use ringmaster_protocol::escape::escape_name;
+use ringmaster_protocol::fs::{InodeKindName, PosixInfo};
 
 /// Show the metadata of files or directories
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct StatArgs {
     /// Files or directories
     #[arg(required = true, value_name = "REMOTE")]
-    files: Vec<Remote>,
+    files: Vec<RemoteArg>,
 }
 
 #[derive(Serialize)]
-struct Metadata {
+struct StatOutput {
     #[serde(flatten)]
-    marked: MarkedStat,
+    marked: EntryInfoWithAcl,
     #[serde(skip_serializing_if = "Option::is_none")]
-    posix: Option<Posix>,
+    posix: Option<PosixInfo>,
     /// The target of a symbolic link.
     #[serde(skip_serializing_if = "Option::is_none")]
     target: Option<String>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: StatArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     for file in &args.files {
         let (marked, posix) =
             directory.stat_with_posix(&file.name()).await.map_err(|error| CliError::from(error).about(file))?;
         let target = match posix.map(|posix| posix.kind) {
-            Some(InodeKind::Symlink) => Some(link_target(&directory, &marked.stat).await.map_err(|it| it.about(file))?),
+            Some(InodeKindName::Symlink) => {
+                Some(link_target(&directory, &marked.stat).await.map_err(|it| it.about(file))?)
+            }
             _ => None,
         };
-        session.out.answer(&Metadata { marked, posix, target }, describe);
+        session.out.result(&StatOutput { marked, posix, target }, describe);
     }
     Ok(())
 }
 
-fn describe(Metadata { marked: MarkedStat { stat, public_acl }, posix, target }: &Metadata) -> String {
-    let mut table = Table::new(&[]);
+fn describe(StatOutput { marked: EntryInfoWithAcl { stat, public_acl }, posix, target }: &StatOutput) -> String {
+    let mut table = TextTable::new(&[]);
     let mut line = |name: &str, value: String| table.row(vec![format!("{name}:"), value]);
     line("path", format!("{}:{}", stat.owner, stat.path));
-    let plain = if stat.kind == Kind::File { InodeKind::File } else { InodeKind::Directory };
+    let plain = if stat.kind == EntryKindName::File { InodeKindName::File } else { InodeKindName::Directory };
     line("kind", kind(posix.map_or(plain, |posix| posix.kind)).to_owned());
     if let Some(target) = target {
-        line("target", shown(target).to_string());
+        line("target", escape_name(target).to_string());
     }
     line("file id", stat.file_id.to_string());
     line("permission", permission(stat.permission).to_owned());
@@ -84,21 +86,21 @@ fn describe(Metadata { marked: MarkedStat { stat, public_acl }, posix, target }:
     table.render()
 }
 
-const fn kind(kind: InodeKind) -> &'static str {
+const fn kind(kind: InodeKindName) -> &'static str {
     match kind {
-        InodeKind::File => "file",
-        InodeKind::Directory => "directory",
-        InodeKind::Symlink => "symbolic link",
-        InodeKind::Fifo => "named pipe",
-        InodeKind::Socket => "socket",
-        InodeKind::CharDevice => "character device",
-        InodeKind::BlockDevice => "block device",
+        InodeKindName::File => "file",
+        InodeKindName::Directory => "directory",
+        InodeKindName::Symlink => "symbolic link",
+        InodeKindName::Fifo => "named pipe",
+        InodeKindName::Socket => "socket",
+        InodeKindName::CharDevice => "character device",
+        InodeKindName::BlockDevice => "block device",
     }
 }
 
-fn attributes(posix: &Posix) -> [(&'static str, Option<String>); 7] {
+fn attributes(posix: &PosixInfo) -> [(&'static str, Option<String>); 7] {
     let time = |nanos: i64| jiff::Timestamp::from_nanosecond(nanos.into()).ok().map(|time| format!("{time:.9}"));
-    let is_device = matches!(posix.kind, InodeKind::CharDevice | InodeKind::BlockDevice);
+    let is_device = matches!(posix.kind, InodeKindName::CharDevice | InodeKindName::BlockDevice);
     // Linux's 32-bit encoding.
     let (major, minor) = ((posix.rdev >> 8) & 0xfff, (posix.rdev & 0xff) | ((posix.rdev >> 12) & 0xf_ff00));
     [

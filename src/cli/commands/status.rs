@@ -4,14 +4,14 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use super::health::{STALE, data_problems, level_name};
-use crate::error::{CliError, Exit};
-use crate::session::{EXIT_DEGRADED, Session};
-use crate::table::{Table, human_size, or_dash};
+use crate::error::{CliError, CliExitCode};
+use crate::session::{CliSession, EXIT_DEGRADED};
+use crate::table::{TextTable, human_size, or_dash};
 use ringmaster_client::ClientError;
 use ringmaster_protocol::admin::RingReport;
-use ringmaster_protocol::api::{Cluster, NodeInfo, NodeRole, NodeRoom, ServerInfo, ServerState};
+use ringmaster_protocol::api::{ClusterResponse, NodeInfo, NodeRole, NodeSpaceLevel, ServerInfo, ServerStateName};
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
-use ringmaster_protocol::safe_mode::SafeMode;
+use ringmaster_protocol::safe_mode::SafeModeResponse;
 
 /// Timeout for each detail request. Some need a leader, and the verdict must not wait for an election.
 const DETAIL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -22,27 +22,27 @@ const MAX_ROWS: usize = 10;
 ///
 /// Shows the verdict, the directory nodes, the file servers, copies, space, safe mode and what to do.
 ///
-/// Exit codes: 0 healthy; 4 degraded (a process is down, files lack copies or are still being counted, writes are refused,
-/// or safe mode is on); 3 unavailable (no leader, unreadable files, or no response within 10 s or --timeout); 1 not
-/// logged in.
+/// Exit codes: 0 healthy; 4 degraded (a process is down, files lack copies or are still being counted, writes are
+/// refused, or safe mode is on); 3 unavailable (no leader, unreadable files, or no response within 10 s or --timeout);
+/// 1 not logged in.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+pub(crate) struct StatusArgs {}
 
 /// A detail is `None` if the cluster did not report it in time.
 #[derive(Serialize)]
-struct Status {
+struct StatusOutput {
     #[serde(flatten)]
     health: ClusterHealth,
-    cluster: Option<Cluster>,
+    cluster: Option<ClusterResponse>,
     ring: Option<RingReport>,
     pending_repairs: Option<u64>,
-    safe_mode: Option<SafeMode>,
+    safe_mode: Option<SafeModeResponse>,
 }
 
-pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(_: StatusArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     let mut health = directory.health().await.map_err(|error| match CliError::from(error) {
-        error if error.exit == Exit::Unavailable => error.hint("`ringmaster doctor` looks for the cause"),
+        error if error.exit == CliExitCode::Unavailable => error.hint("`ringmaster doctor` looks for the cause"),
         error => error,
     })?;
     // An outdated view is no evidence of health.
@@ -58,10 +58,10 @@ pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
     session.set_exit_code(match health.level {
         HealthLevel::Healthy => 0,
         HealthLevel::Degraded => EXIT_DEGRADED,
-        _ => Exit::Unavailable.code(),
+        _ => CliExitCode::Unavailable.code(),
     });
     let pending_repairs = replication.map(|replication| replication.pending);
-    session.out.answer(&Status { health, cluster, ring, pending_repairs, safe_mode }, describe);
+    session.out.result(&StatusOutput { health, cluster, ring, pending_repairs, safe_mode }, describe);
     Ok(())
 }
 
@@ -69,7 +69,7 @@ async fn detail<T>(call: impl Future<Output = Result<T, ClientError>>) -> Option
     timeout(DETAIL_TIMEOUT, call).await.ok()?.ok()
 }
 
-fn describe(status: &Status) -> String {
+fn describe(status: &StatusOutput) -> String {
     let health = &status.health;
     let (initial, rest) = level_name(health.level).split_at(1);
     let mut text = format!("{}{rest}: {}.\n", initial.to_uppercase(), health.summary);
@@ -89,7 +89,7 @@ fn describe(status: &Status) -> String {
     health.actions.iter().fold(text, |text, action| format!("{text}- {action}\n"))
 }
 
-fn overview(status: &Status) -> String {
+fn overview(status: &StatusOutput) -> String {
     let (health, cluster) = (&status.health, status.cluster.as_ref());
     let ring = status.ring.as_ref().map(|report| &report.status.ring);
     let up = |up: usize, all: usize, tolerated: String| {
@@ -104,7 +104,7 @@ fn overview(status: &Status) -> String {
         up(working, cluster.nodes.len(), format!("{} more", health.tolerated_node_failures))
     });
     let servers = ring.map(|ring| {
-        let is_up = |server: &&ServerInfo| matches!(server.state, ServerState::Up | ServerState::Draining);
+        let is_up = |server: &&ServerInfo| matches!(server.state, ServerStateName::Up | ServerStateName::Draining);
         let machines = health.tolerated_machine_failures;
         let tolerated = format!("{machines} more machine{}", if machines == 1 { "" } else { "s" });
         up(ring.servers.iter().filter(is_up).count(), ring.servers.len(), tolerated)
@@ -126,7 +126,7 @@ fn overview(status: &Status) -> String {
     let safe_mode = status.safe_mode.as_ref().map(|mode| {
         if mode.on { "on: no stored data is deleted (see `ringmaster safe-mode status`)" } else { "off" }.to_owned()
     });
-    let mut table = Table::new(&[]);
+    let mut table = TextTable::new(&[]);
     for (label, value) in [
         ("Cluster", name),
         ("Directory nodes", nodes),
@@ -160,37 +160,37 @@ fn nodes(nodes: &[NodeInfo]) -> String {
         };
         let free = or_dash(node.disk_free.map(|free| super::cluster::disk(free, node.room)));
         let cells = vec![node.node_id.to_string(), role.into(), node_state(node).into(), free, node.url.clone()];
-        (node_state(node) == "up" && node.room == NodeRoom::Ample, cells)
+        (node_state(node) == "up" && node.room == NodeSpaceLevel::Ample, cells)
     };
-    let table = Table::with_titles(&[true, false, false, true], &["NODE", "ROLE", "STATE", "DISK FREE", "URL"]);
-    shortened(table, nodes.iter().map(row).collect(), "cluster")
+    let table = TextTable::with_titles(&[true, false, false, true], &["NODE", "ROLE", "STATE", "DISK FREE", "URL"]);
+    render_truncated(table, nodes.iter().map(row).collect(), "cluster")
 }
 
 fn servers(report: &RingReport) -> String {
     let row = |server: &ServerInfo| {
         let state = match server.state {
-            ServerState::Down => "down",
-            ServerState::Suspect => "suspect",
-            ServerState::Draining => "draining",
-            ServerState::Up if server.cannot_write.is_some() => "read-only",
-            ServerState::Up if server.full => "full",
-            ServerState::Up => "up",
+            ServerStateName::Down => "down",
+            ServerStateName::Suspect => "suspect",
+            ServerStateName::Draining => "draining",
+            ServerStateName::Up if server.cannot_write.is_some() => "read-only",
+            ServerStateName::Up if server.full => "full",
+            ServerStateName::Up => "up",
         };
         let id = server.server_id.to_string();
         let free = or_dash(report.free_bytes.get(&id).copied().map(human_size));
         (state == "up", vec![id, state.into(), human_size(server.bytes), free, server.url.clone()])
     };
-    let table = Table::with_titles(&[true, false, true, true], &["SERVER", "STATE", "STORED", "FREE", "URL"]);
-    shortened(table, report.status.ring.servers.iter().map(row).collect(), "ring")
+    let table = TextTable::with_titles(&[true, false, true, true], &["SERVER", "STATE", "STORED", "FREE", "URL"]);
+    render_truncated(table, report.status.ring.servers.iter().map(row).collect(), "ring")
 }
 
 /// Renders up to [`MAX_ROWS`] rows, each paired with whether it is healthy. If rows are omitted, the unhealthy ones
 /// come first.
-fn shortened(mut table: Table, mut rows: Vec<(bool, Vec<String>)>, command: &str) -> String {
+fn render_truncated(mut table: TextTable, mut rows: Vec<(bool, Vec<String>)>, command: &str) -> String {
     let omitted = rows.len().saturating_sub(MAX_ROWS);
     let mut more = String::new();
     if omitted > 0 {
-        rows.sort_by_key(|(is_in_order, _)| *is_in_order);
+        rows.sort_by_key(|(is_healthy, _)| *is_healthy);
         more = format!("and {omitted} more: see `ringmaster {command} status`\n");
     }
     rows.into_iter().take(MAX_ROWS).for_each(|(_, cells)| table.row(cells));
@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn a_long_table_keeps_the_rows_with_problems() {
         let rows = (1..=40).map(|id| (id != 33, vec![id.to_string()])).collect();
-        let text = shortened(Table::new(&[]), rows, "ring");
+        let text = render_truncated(TextTable::new(&[]), rows, "ring");
         assert!(text.starts_with("\n33\n1\n") && text.ends_with("\n9\nand 30 more: see `ringmaster ring status`\n"));
     }
 }

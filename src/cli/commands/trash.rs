@@ -3,25 +3,25 @@ use std::str::FromStr;
 
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::Session;
-use crate::table::{Table, or_dash};
-use ringmaster_client::{Directory, Page};
+use crate::session::CliSession;
+use crate::table::{TextTable, or_dash};
+use ringmaster_client::{DirectoryClient, PageOptions};
 use ringmaster_domain::FilePath;
 use ringmaster_platform::task::spawn_blocking;
-use ringmaster_protocol::versions::{Emptied, RestoreTrashed, Trash};
+use ringmaster_protocol::versions::{EmptyTrashResponse, RestoreTrashedRequest, TrashList};
 
 /// List, restore or permanently delete files in the trash
 ///
 /// Deleted files stay in the trash for the retention period, and count towards your quota. Without a subcommand, lists
 /// the trash, oldest deletion first.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct TrashArgs {
     #[command(subcommand)]
-    action: Option<Action>,
+    action: Option<TrashCommand>,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Action {
+enum TrashCommand {
     /// List the trash (the default)
     #[command(visible_alias = "ls")]
     List,
@@ -29,7 +29,7 @@ enum Action {
     Restore {
         /// ID or original path of the entry; a path selects its most recent deletion
         #[arg(value_name = "ID|PATH")]
-        what: Trashed,
+        what: TrashEntrySelector,
         /// Restore to this path instead
         #[arg(long, value_name = "PATH", value_parser = parse_path)]
         to: Option<FilePath>,
@@ -38,7 +38,7 @@ enum Action {
     Empty {
         /// ID or original path of the entry; a path selects its most recent deletion
         #[arg(value_name = "ID|PATH")]
-        what: Option<Trashed>,
+        what: Option<TrashEntrySelector>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
@@ -48,7 +48,7 @@ enum Action {
     Remove {
         /// ID or original path of the entry; a path selects its most recent deletion
         #[arg(value_name = "ID|PATH")]
-        what: Trashed,
+        what: TrashEntrySelector,
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
@@ -57,12 +57,12 @@ enum Action {
 
 /// An entry of the trash: `17`, `id:17`, or the path that it had.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Trashed {
+enum TrashEntrySelector {
     Id(u64),
     Path(FilePath),
 }
 
-impl FromStr for Trashed {
+impl FromStr for TrashEntrySelector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -78,28 +78,28 @@ fn parse_path(text: &str) -> Result<FilePath, String> {
     FilePath::parse(text).map_err(|error| error.to_string())
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: TrashArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     match args.action {
-        None | Some(Action::List) => list(&directory, session).await,
-        Some(Action::Restore { what, to }) => {
+        None | Some(TrashCommand::List) => list(&directory, session).await,
+        Some(TrashCommand::Restore { what, to }) => {
             let file_id = what.find(&directory).await?;
-            let restore = RestoreTrashed { file_id, to: to.map(|path| path.to_string()) };
+            let restore = RestoreTrashedRequest { file_id, to: to.map(|path| path.to_string()) };
             let stat = directory.restore_trashed(&restore).await?;
-            session.out.done(&stat, |stat| format!("{}\n", stat.path));
+            session.out.success(&stat, |stat| format!("{}\n", stat.path));
             Ok(())
         }
-        Some(Action::Empty { what, yes }) => empty(&directory, session, what, yes).await,
-        Some(Action::Remove { what, yes }) => empty(&directory, session, Some(what), yes).await,
+        Some(TrashCommand::Empty { what, yes }) => empty(&directory, session, what, yes).await,
+        Some(TrashCommand::Remove { what, yes }) => empty(&directory, session, Some(what), yes).await,
     }
 }
 
-async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> {
-    let mut page = Page::default();
+async fn list(directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
+    let mut page = PageOptions::default();
     loop {
         let is_first = page.cursor.is_none();
         let trash = directory.trash(&page).await?;
-        session.out.answer(&trash, |trash| describe(trash, is_first));
+        session.out.result(&trash, |trash| describe(trash, is_first));
         match trash.next_cursor {
             Some(cursor) if !session.out.is_closed() => page.cursor = Some(cursor),
             _ => return Ok(()),
@@ -107,15 +107,15 @@ async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> 
     }
 }
 
-fn describe(page: &Trash, is_first: bool) -> String {
-    const RIGHT: &[bool] = &[true, true];
+fn describe(page: &TrashList, is_first: bool) -> String {
+    const RIGHT_ALIGNED: &[bool] = &[true, true];
     if is_first && page.entries.is_empty() {
         return String::new();
     }
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["ID", "SIZE", "DELETED", "BY", "EXPIRES", "PATH"])
+        TextTable::with_titles(RIGHT_ALIGNED, &["ID", "SIZE", "DELETED", "BY", "EXPIRES", "PATH"])
     } else {
-        Table::new(RIGHT)
+        TextTable::new(RIGHT_ALIGNED)
     };
     for entry in &page.entries {
         table.row(vec![
@@ -130,14 +130,14 @@ fn describe(page: &Trash, is_first: bool) -> String {
     table.render()
 }
 
-impl Trashed {
+impl TrashEntrySelector {
     /// Resolves the selector to a file id.
-    async fn find(&self, directory: &Directory) -> Result<u64, CliError> {
+    async fn find(&self, directory: &DirectoryClient) -> Result<u64, CliError> {
         let path = match self {
             Self::Id(id) => return Ok(*id),
             Self::Path(path) => path.to_string(),
         };
-        let (mut found, mut page) = (None, Page { cursor: None, limit: Some(1000) });
+        let (mut found, mut page) = (None, PageOptions { cursor: None, limit: Some(1000) });
         loop {
             let trash = directory.trash(&page).await?;
             // The most recent deletion is listed last.
@@ -156,14 +156,19 @@ impl Trashed {
     }
 }
 
-async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, yes: bool) -> Result<(), CliError> {
-    let file_id = match &what {
-        Some(what) => Some(what.find(directory).await?),
+async fn empty(
+    directory: &DirectoryClient,
+    session: &CliSession,
+    entry: Option<TrashEntrySelector>,
+    yes: bool,
+) -> Result<(), CliError> {
+    let file_id = match &entry {
+        Some(entry) => Some(entry.find(directory).await?),
         None => None,
     };
     if !yes {
-        let what = file_id.map_or_else(|| "everything in the trash".to_owned(), |id| format!("id:{id}"));
-        confirm(format!("Permanently delete {what}? [y/N] ")).await?;
+        let entry = file_id.map_or_else(|| "everything in the trash".to_owned(), |id| format!("id:{id}"));
+        confirm(format!("Permanently delete {entry}? [y/N] ")).await?;
     }
     let mut removed = 0;
     loop {
@@ -174,7 +179,7 @@ async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, 
             break;
         }
     }
-    session.out.done(&Emptied { removed, more: false }, |emptied| match emptied.removed {
+    session.out.success(&EmptyTrashResponse { removed, more: false }, |emptied| match emptied.removed {
         1 => "permanently deleted 1 entry\n".to_owned(),
         removed => format!("permanently deleted {removed} entries\n"),
     });
@@ -204,13 +209,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_is_named_by_its_number_or_its_path() {
-        assert_eq!("17".parse(), Ok(Trashed::Id(17)));
-        assert_eq!("id:17".parse(), Ok(Trashed::Id(17)));
+    fn parses_id_or_path() {
+        assert_eq!("17".parse(), Ok(TrashEntrySelector::Id(17)));
+        assert_eq!("id:17".parse(), Ok(TrashEntrySelector::Id(17)));
         let path = FilePath::parse("/17").expect("a path");
-        assert_eq!("/17".parse(), Ok(Trashed::Path(path)));
-        for wrong in ["", "a//b", "/../a"] {
-            assert!(wrong.parse::<Trashed>().is_err(), "{wrong}");
+        assert_eq!("/17".parse(), Ok(TrashEntrySelector::Path(path)));
+        for invalid in ["", "a//b", "/../a"] {
+            assert!(invalid.parse::<TrashEntrySelector>().is_err(), "{invalid}");
         }
     }
 }

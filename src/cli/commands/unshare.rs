@@ -1,19 +1,19 @@
 use crate::error::CliError;
-use crate::remote::Remote;
-use crate::session::Session;
-use ringmaster_protocol::sharing::Unshare;
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use ringmaster_protocol::sharing::UnshareRequest;
 
 /// Stop sharing a file or a directory with a user or a group
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct UnshareArgs {
     /// The shared file or directory
     #[arg(value_name = "REMOTE")]
-    file: Remote,
+    file: RemoteArg,
     /// User or group that loses access
     username: String,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: UnshareArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
-    Ok(directory.unshare(&Unshare { file: args.file.name(), username: args.username }).await?)
+    Ok(directory.unshare(&UnshareRequest { file: args.file.name(), username: args.username }).await?)
 }

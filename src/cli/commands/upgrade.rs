@@ -6,11 +6,12 @@ use ringmaster_config::MemberUrl;
 
 /// Convert the data of release 279eb89, while the whole cluster is stopped
 ///
-/// Run it once for each directory node and each file server. For a directory node it converts the index and the Raft log,
-/// and keeps the old ones in DIR/before-upgrade. For a file server it creates a join token and rewrites the configuration,
-/// and keeps the old one as FILE.before-upgrade. It is safe to interrupt and to repeat. Later releases need no such step.
+/// Run it once for each directory node and each file server. For a directory node it converts the index and the Raft
+/// log, and keeps the old ones in DIR/before-upgrade. For a file server it creates a join token and rewrites the
+/// configuration, and keeps the old one as FILE.before-upgrade. It is safe to interrupt and to repeat. Later releases
+/// need no such step.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct UpgradeArgs {
     /// A directory node's data directory or configuration file, or a file server's configuration file
     path: PathBuf,
     /// For a file server: the directory nodes' peer URLs (`node.peer_advertise`)
@@ -28,9 +29,9 @@ mod server {
     use serde::Serialize;
 
     use super::super::backup::blocking;
-    use super::Args;
+    use super::UpgradeArgs;
     use crate::error::CliError;
-    use crate::session::Session;
+    use crate::session::CliSession;
     use ringmaster_config::DirectoryConfig;
     use ringmaster_domain::TokenId;
     use ringmaster_legacy::file_server::Configuration;
@@ -43,7 +44,7 @@ mod server {
     const TOKEN_DAYS: u64 = 7;
 
     #[derive(Default, Serialize)]
-    struct Report {
+    struct UpgradeReport {
         /// False if there was nothing to do.
         converted: bool,
         /// The path of the retained old data or configuration.
@@ -52,7 +53,7 @@ mod server {
         join_token_file: Option<PathBuf>,
     }
 
-    pub(crate) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+    pub(crate) async fn run(args: UpgradeArgs, session: &CliSession) -> Result<(), CliError> {
         let shown = args.path.display().to_string();
         let report = if args.path.join("server.json").exists() {
             return Err(CliError::usage(format!("{shown} is a file server's data directory"))
@@ -67,7 +68,7 @@ mod server {
                 node(data_dir(&args.path)?, &args).await?
             }
         };
-        session.out.done(&report, |report| describe(&shown, report));
+        session.out.success(&report, |report| describe(&shown, report));
         Ok(())
     }
 
@@ -80,16 +81,16 @@ mod server {
         Ok(config.node.data_dir)
     }
 
-    async fn node(dir: PathBuf, args: &Args) -> Result<Report, CliError> {
+    async fn node(dir: PathBuf, args: &UpgradeArgs) -> Result<UpgradeReport, CliError> {
         if !args.members.is_empty() {
             return Err(CliError::usage("--members applies only to a file server: leave it out"));
         }
         let done = blocking(move || ringmaster_legacy::node::upgrade(&dir)).await?;
-        Ok(Report { converted: done.converted, kept: done.kept, members: done.members, join_token_file: None })
+        Ok(UpgradeReport { converted: done.converted, kept: done.kept, members: done.members, join_token_file: None })
     }
 
-    fn file_server(configuration: Configuration, args: &Args) -> Result<Report, CliError> {
-        let Some(secret_file) = configuration.secret_file() else { return Ok(Report::default()) };
+    fn file_server(configuration: Configuration, args: &UpgradeArgs) -> Result<UpgradeReport, CliError> {
+        let Some(secret_file) = configuration.secret_file() else { return Ok(UpgradeReport::default()) };
         if args.members.is_empty() {
             return Err(CliError::usage("a file server needs the directory nodes' peer URLs: add --members URL,…")
                 .hint("`ringmaster upgrade` prints them on a directory node"));
@@ -103,10 +104,10 @@ mod server {
         };
         let members: Vec<String> = args.members.iter().map(ToString::to_string).collect();
         let (token_file, kept) = configuration.upgrade(token.sign(ring.first()).as_str(), &members)?;
-        Ok(Report { converted: true, kept: Some(kept), members, join_token_file: Some(token_file) })
+        Ok(UpgradeReport { converted: true, kept: Some(kept), members, join_token_file: Some(token_file) })
     }
 
-    fn describe(shown: &str, report: &Report) -> String {
+    fn describe(shown: &str, report: &UpgradeReport) -> String {
         let mut text = format!("{shown} {}\n", if report.converted { "is upgraded." } else { "needs no upgrade." });
         if let Some(kept) = &report.kept {
             text += &format!("The previous version is in {}.\n", kept.display());

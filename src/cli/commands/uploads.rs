@@ -1,23 +1,23 @@
 use crate::error::CliError;
-use crate::remote::Remote;
-use crate::session::Session;
-use crate::table::{Table, or_dash};
-use ringmaster_client::Directory;
-use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::uploads::{Finish, UploadInfo, Uploads};
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use crate::table::{TextTable, or_dash};
+use ringmaster_client::DirectoryClient;
+use ringmaster_protocol::api::FileSelector;
+use ringmaster_protocol::uploads::{FinishUploadRequest, UploadInfo, UploadList};
 
 /// List, finish or cancel incomplete uploads
 ///
 /// Large files are sent as resumable uploads. An interrupted upload is kept for a day after its last byte, and counts
 /// towards your quota. The same `put` command resumes it. Multipart uploads of other clients are listed too.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct UploadsArgs {
     #[command(subcommand)]
-    action: Option<Action>,
+    action: Option<UploadsCommand>,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Action {
+enum UploadsCommand {
     /// List your incomplete uploads (the default)
     #[command(visible_alias = "ls")]
     List,
@@ -27,7 +27,7 @@ enum Action {
         #[arg(value_name = "ID")]
         upload_id: String,
         /// Store it at this path instead of the original destination
-        remote: Option<Remote>,
+        remote: Option<RemoteArg>,
         /// Store it as a new version of the existing file
         #[arg(short, long, requires = "remote")]
         update: bool,
@@ -41,27 +41,27 @@ enum Action {
     },
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: UploadsArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     match args.action {
-        None | Some(Action::List) => list(&directory, session).await,
-        Some(Action::Finish { upload_id, remote, update }) => {
-            let FileName { file_id, path, owner } = remote.map(|remote| remote.name()).unwrap_or_default();
-            let finish = Finish { upload_id, file_id, path, owner, update, lock_token: None };
+        None | Some(UploadsCommand::List) => list(&directory, session).await,
+        Some(UploadsCommand::Finish { upload_id, remote, update }) => {
+            let FileSelector { file_id, path, owner } = remote.map(|remote| remote.name()).unwrap_or_default();
+            let finish = FinishUploadRequest { upload_id, file_id, path, owner, update, lock_token: None };
             let stat = directory.finish_upload(&finish).await?;
-            session.out.done(&stat, |stat| format!("{}\n", stat.path));
+            session.out.success(&stat, |stat| format!("{}\n", stat.path));
             Ok(())
         }
-        Some(Action::Rm { upload_id }) => Ok(directory.give_up_upload(&upload_id).await?),
+        Some(UploadsCommand::Rm { upload_id }) => Ok(directory.give_up_upload(&upload_id).await?),
     }
 }
 
-async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> {
+async fn list(directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
     let mut cursor: Option<String> = None;
     loop {
         let is_first = cursor.is_none();
         let page = directory.uploads(cursor.as_deref()).await?;
-        session.out.answer(&page, |page| describe(page, is_first));
+        session.out.result(&page, |page| describe(page, is_first));
         match page.next_cursor {
             Some(next) if !session.out.is_closed() => cursor = Some(next),
             _ => return Ok(()),
@@ -69,15 +69,15 @@ async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> 
     }
 }
 
-fn describe(page: &Uploads, is_first: bool) -> String {
-    const RIGHT: &[bool] = &[false, true, true];
+fn describe(page: &UploadList, is_first: bool) -> String {
+    const RIGHT_ALIGNED: &[bool] = &[false, true, true];
     if is_first && page.uploads.is_empty() {
         return String::new();
     }
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["ID", "RECEIVED", "TOTAL", "EXPIRES", "DESTINATION"])
+        TextTable::with_titles(RIGHT_ALIGNED, &["ID", "RECEIVED", "TOTAL", "EXPIRES", "DESTINATION"])
     } else {
-        Table::new(RIGHT)
+        TextTable::new(RIGHT_ALIGNED)
     };
     for upload in &page.uploads {
         table.row(vec![
@@ -85,16 +85,16 @@ fn describe(page: &Uploads, is_first: bool) -> String {
             upload.offset.to_string(),
             upload.parts.map_or_else(|| or_dash(upload.length), |parts| format!("{parts} parts")),
             upload.expires_at.clone(),
-            purpose(upload),
+            destination(upload),
         ]);
     }
     table.render()
 }
 
-fn purpose(upload: &UploadInfo) -> String {
+fn destination(upload: &UploadInfo) -> String {
     let owner = upload.owner.as_ref().map_or_else(String::new, |owner| format!("{owner}:"));
-    if let Some(whole) = &upload.part_of {
-        return format!("part of {whole}");
+    if let Some(parent) = &upload.part_of {
+        return format!("part of {parent}");
     }
     match (upload.file_id, &upload.path) {
         (Some(id), _) => format!("id:{id}"),

@@ -1,23 +1,23 @@
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::Session;
-use crate::table::{Table, human_size};
-use ringmaster_client::{Directory, Page};
+use crate::session::CliSession;
+use crate::table::{TextTable, human_size};
+use ringmaster_client::{DirectoryClient, PageOptions};
 use ringmaster_platform::shell::quote;
-use ringmaster_protocol::accounts::{RemoveUser, SetUser, UserCode};
+use ringmaster_protocol::accounts::{OneTimeCodeResponse, RemoveUserRequest, SetUserRequest};
 use ringmaster_protocol::versions::UserInfo;
 
 /// List or manage user accounts (admins)
 ///
 /// Without a subcommand, lists the accounts with their usage and quotas.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct UsersArgs {
     #[command(subcommand)]
-    command: Option<Command>,
+    command: Option<UsersCommand>,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+enum UsersCommand {
     /// List the accounts (the default)
     #[command(visible_alias = "ls")]
     List,
@@ -68,44 +68,45 @@ enum Command {
     },
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: UsersArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
-    let set = |username: String, disabled: Option<bool>, admin: Option<bool>| SetUser { username, disabled, admin };
+    let set =
+        |username: String, disabled: Option<bool>, admin: Option<bool>| SetUserRequest { username, disabled, admin };
     let set = match args.command {
-        None | Some(Command::List) => return list(&directory, session).await,
-        Some(Command::Show { username }) => {
+        None | Some(UsersCommand::List) => return list(&directory, session).await,
+        Some(UsersCommand::Show { username }) => {
             let user = directory.user(&username).await?;
-            session.out.answer(&user, |user| describe(std::slice::from_ref(user), true));
+            session.out.result(&user, |user| describe(std::slice::from_ref(user), true));
             return Ok(());
         }
-        Some(Command::Add { username }) => {
+        Some(UsersCommand::Add { username }) => {
             print_code(&directory.add_user(&username).await?, &directory, session).await;
             return Ok(());
         }
-        Some(Command::Reset { username }) => {
+        Some(UsersCommand::Reset { username }) => {
             print_code(&directory.reset_user(&username).await?, &directory, session).await;
             return Ok(());
         }
-        Some(Command::Remove { username, heir }) => {
-            directory.remove_user(&RemoveUser { username, heir }).await?;
-            let told = "the account is being deleted; `ringmaster users` lists it until its files are transferred\n";
-            session.out.done(&serde_json::json!({}), |_| told.to_owned());
+        Some(UsersCommand::Remove { username, heir }) => {
+            directory.remove_user(&RemoveUserRequest { username, heir }).await?;
+            let message = "the account is being deleted; `ringmaster users` lists it until its files are transferred\n";
+            session.out.success(&serde_json::json!({}), |_| message.to_owned());
             return Ok(());
         }
-        Some(Command::Disable { username }) => set(username, Some(true), None),
-        Some(Command::Enable { username }) => set(username, Some(false), None),
-        Some(Command::Promote { username }) => set(username, None, Some(true)),
-        Some(Command::Demote { username }) => set(username, None, Some(false)),
+        Some(UsersCommand::Disable { username }) => set(username, Some(true), None),
+        Some(UsersCommand::Enable { username }) => set(username, Some(false), None),
+        Some(UsersCommand::Promote { username }) => set(username, None, Some(true)),
+        Some(UsersCommand::Demote { username }) => set(username, None, Some(false)),
     };
     let user = directory.set_user(&set).await?;
-    session.out.done(&user, |user| format!("{}{}\n", user.username, standing(user)));
+    session.out.success(&user, |user| format!("{}{}\n", user.username, status_suffix(user)));
     Ok(())
 }
 
-async fn print_code(code: &UserCode, directory: &Directory, session: &Session) {
-    session.out.answer(code, |code| format!("{}\n", code.code));
+async fn print_code(code: &OneTimeCodeResponse, directory: &DirectoryClient, session: &CliSession) {
+    session.out.result(code, |code| format!("{}\n", code.code));
     if session.out.shows_progress() {
-        let UserCode { username, code, expires_at } = code;
+        let OneTimeCodeResponse { username, code, expires_at } = code;
         Output::note(format_args!(
             "Send this one-time code to {username}. It expires at {expires_at}.\n\
              To choose a password, they enter the code on the login page, or run:\n  {} login {} --code {code}",
@@ -116,31 +117,31 @@ async fn print_code(code: &UserCode, directory: &Directory, session: &Session) {
 }
 
 /// The start of a command line for a user who has no login yet. It cannot fail, because it follows a completed change.
-pub(super) async fn command_for_others(directory: &Directory) -> String {
+pub(super) async fn command_for_others(directory: &DirectoryClient) -> String {
     let url = directory.public_url().await;
     format!("ringmaster --url {}", url.map_or_else(|_| "URL".to_owned(), |url| url.origin().ascii_serialization()))
 }
 
 /// Describes an account's role and state, with a leading space. Empty for an ordinary account.
-fn standing(user: &UserInfo) -> String {
-    let mut said = Vec::new();
+fn status_suffix(user: &UserInfo) -> String {
+    let mut flags = Vec::new();
     if user.admin {
-        said.push("admin".to_owned());
+        flags.push("admin".to_owned());
     }
     match &user.heir {
-        Some(heir) => said.push(format!("being deleted, files go to {heir}")),
-        None if user.disabled => said.push("disabled".to_owned()),
+        Some(heir) => flags.push(format!("being deleted, files go to {heir}")),
+        None if user.disabled => flags.push("disabled".to_owned()),
         None => {}
     }
-    if said.is_empty() { String::new() } else { format!(" {}", said.join(", ")) }
+    if flags.is_empty() { String::new() } else { format!(" {}", flags.join(", ")) }
 }
 
-async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> {
-    let mut page = Page::default();
+async fn list(directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
+    let mut page = PageOptions::default();
     loop {
         let is_first = page.cursor.is_none();
         let users = directory.users(&page).await?;
-        session.out.answer(&users, |users| describe(&users.users, is_first));
+        session.out.result(&users, |users| describe(&users.users, is_first));
         match users.next_cursor {
             Some(cursor) if !session.out.is_closed() => page.cursor = Some(cursor),
             _ => return Ok(()),
@@ -149,24 +150,24 @@ async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> 
 }
 
 fn describe(users: &[UserInfo], is_first: bool) -> String {
-    const RIGHT: &[bool] = &[true, false, true, true, true, true];
+    const RIGHT_ALIGNED: &[bool] = &[true, false, true, true, true, true];
     let mut table = if is_first {
-        Table::with_titles(RIGHT, &["ID", "NAME", "USED", "QUOTA", "FILES", "LIMIT", "CREATED"])
+        TextTable::with_titles(RIGHT_ALIGNED, &["ID", "NAME", "USED", "QUOTA", "FILES", "LIMIT", "CREATED"])
     } else {
-        Table::new(RIGHT)
+        TextTable::new(RIGHT_ALIGNED)
     };
-    let bound = |most: u64, shown: fn(u64) -> String| if most == 0 { "none".to_owned() } else { shown(most) };
+    let limit = |max: u64, render: fn(u64) -> String| if max == 0 { "none".to_owned() } else { render(max) };
     for user in users {
         let usage = &user.usage;
         table.row(vec![
             user.user_id.to_string(),
             user.username.clone(),
             human_size(usage.bytes),
-            bound(usage.max_bytes, human_size),
+            limit(usage.max_bytes, human_size),
             usage.files.to_string(),
-            bound(usage.max_files, |most| most.to_string()),
+            limit(usage.max_files, |max| max.to_string()),
             user.created_at.clone(),
-            standing(user).trim_start().to_owned(),
+            status_suffix(user).trim_start().to_owned(),
         ]);
     }
     table.render()

@@ -5,9 +5,9 @@ use serde::Serialize;
 use super::backup::blocking;
 use crate::error::CliError;
 use crate::lost;
-use crate::progress::Progress;
-use crate::session::Session;
-use ringmaster_backup::{ADVICE, Folder, Index, Named, Verified, verify_index};
+use crate::progress::ProgressReporter;
+use crate::session::CliSession;
+use ringmaster_backup::{BackupFolder, BackupIndex, BackupVerifyReport, DAMAGE_ADVICE, VerifiedBlobIds, verify_index};
 use ringmaster_domain::WallTime;
 use ringmaster_protocol::api;
 
@@ -16,13 +16,13 @@ use ringmaster_protocol::api;
 /// For a backup, reads every index and all file data and compares them with their checksums. Damaged or missing files
 /// are listed by owner and path: the first 100 of each backup, or 10,000 with --json.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct VerifyArgs {
     /// Backup directory, or the data_dir of a directory node
     dir: PathBuf,
 }
 
 #[derive(Serialize)]
-struct Report {
+struct DataDirVerifyReport {
     applied_index: Option<u64>,
     state_sha256: String,
     rows: u64,
@@ -30,41 +30,41 @@ struct Report {
 }
 
 #[derive(Serialize)]
-struct Backups {
+struct BackupFolderReport {
     latest: Option<PathBuf>,
     /// Sorted newest first.
-    backups: Vec<Dated>,
+    backups: Vec<DatedBackupVerification>,
     /// Errors of the folder itself, and of indexes that cannot be used at all.
     unusable: Vec<String>,
 }
 
 #[derive(Serialize)]
-struct Dated {
+struct DatedBackupVerification {
     taken_at: String,
     #[serde(flatten)]
-    verified: Verified,
+    verified: BackupVerifyReport,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
-    if Folder::is_one(&args.dir) {
-        return backup(&args.dir, session).await;
+pub(super) async fn run(args: VerifyArgs, session: &CliSession) -> Result<(), CliError> {
+    if BackupFolder::is_one(&args.dir) {
+        return verify_backups(&args.dir, session).await;
     }
     #[cfg(not(feature = "server"))]
     return Err(CliError::client_only(&format!("verify {}: it is not a backup", args.dir.display())));
     #[cfg(feature = "server")]
-    data_folder(args, session).await
+    verify_data_dir(args, session).await
 }
 
 #[cfg(feature = "server")]
-async fn data_folder(args: Args, session: &Session) -> Result<(), CliError> {
-    use ringmaster_consensus::{Inspection, inspect};
+async fn verify_data_dir(args: VerifyArgs, session: &CliSession) -> Result<(), CliError> {
+    use ringmaster_consensus::{StateInspection, inspect};
 
     let dir = args.dir.clone();
-    let Inspection { applied_index, state_sha256, rows, violations } = blocking(move || inspect(&dir)).await?;
+    let StateInspection { applied_index, state_sha256, rows, violations } = blocking(move || inspect(&dir)).await?;
     let violations: Vec<String> =
         violations.into_iter().map(|broken| format!("{}: {}", broken.invariant, broken.detail)).collect();
-    let report = Report { applied_index, state_sha256, rows, violations };
-    session.out.answer(&report, |report| {
+    let report = DataDirVerifyReport { applied_index, state_sha256, rows, violations };
+    session.out.result(&report, |report| {
         let applied = report.applied_index.map_or_else(|| "none".to_owned(), |index| index.to_string());
         let mut text = format!("applied: {applied}\nrows:    {}\nstate:   {}\n", report.rows, report.state_sha256);
         for broken in &report.violations {
@@ -83,44 +83,48 @@ async fn data_folder(args: Args, session: &Session) -> Result<(), CliError> {
     ))
 }
 
-async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
+async fn verify_backups(dir: &Path, session: &CliSession) -> Result<(), CliError> {
     let dir = dir.to_owned();
-    let progress = Progress::new(&session.out);
-    let telling = progress.clone();
+    let progress = ProgressReporter::new(&session.out);
+    let reporter = progress.clone();
     let work = blocking(move || {
-        let folder = Folder::open(&dir)?;
-        let mut report = Backups { latest: None, backups: Vec::new(), unusable: Vec::new() };
+        let folder = BackupFolder::open(&dir)?;
+        let mut report = BackupFolderReport { latest: None, backups: Vec::new(), unusable: Vec::new() };
         match folder.latest() {
             Ok(latest) => report.latest = Some(latest),
             Err(error) => report.unusable.push(format!("{error:#}")),
         }
-        let mut known = Named::default();
+        let mut known = VerifiedBlobIds::default();
         // Continue after a damaged index: the others may be intact.
         for path in folder.list()?.into_iter().rev() {
-            telling.begin(format!("reading {}", path.display()), 0);
-            let verified = Index::open(&path).and_then(|index| {
-                let seen = telling.begin(format!("checking log entry {}", index.head.applied_index), index.extents);
-                verify_index(&folder, &index, &mut known, &seen)
+            reporter.begin(format!("reading {}", path.display()), 0);
+            let verified = BackupIndex::open(&path).and_then(|index| {
+                let counters =
+                    reporter.begin(format!("checking log entry {}", index.head.applied_index), index.extents);
+                verify_index(&folder, &index, &mut known, &counters)
             });
             match verified {
                 Ok(verified) => {
-                    report.backups.push(Dated { taken_at: api::time(WallTime(verified.taken_at_wall_ms)), verified });
+                    report.backups.push(DatedBackupVerification {
+                        taken_at: api::format_time(WallTime(verified.taken_at_wall_ms)),
+                        verified,
+                    });
                 }
                 Err(error) => report.unusable.push(format!("{error:#}")),
             }
         }
         Ok(report)
     });
-    let report = progress.beside(work).await?;
-    session.out.answer(&report, describe);
-    let errors = |backup: &Dated| backup.verified.damaged_files - backup.verified.written_off_files;
+    let report = progress.report_during(work).await?;
+    session.out.result(&report, describe);
+    let errors = |backup: &DatedBackupVerification| backup.verified.damaged_files - backup.verified.written_off_files;
     let first =
         report.backups.iter().filter(|backup| errors(backup) > 0).find_map(|backup| backup.verified.faults.first());
     let first = report.unusable.first().cloned().or_else(|| first.map(ToString::to_string));
     if let Some(first) = first {
         let damaged: u64 = report.backups.iter().map(errors).sum();
         let found = report.unusable.len() as u64 + damaged;
-        return Err(CliError::refused(format!("{found} errors in the backup; the first: {first}")).hint(ADVICE));
+        return Err(CliError::refused(format!("{found} errors in the backup; the first: {first}")).hint(DAMAGE_ADVICE));
     }
     let broken: usize = report.backups.iter().map(|backup| backup.verified.violations.len()).sum();
     if broken == 0 {
@@ -130,10 +134,12 @@ async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
         .hint("the files are readable; report the output above as a bug"))
 }
 
-fn describe(report: &Backups) -> String {
+fn describe(report: &BackupFolderReport) -> String {
     let mut text = String::new();
-    for Dated { taken_at, verified: backup } in &report.backups {
-        let Verified { applied_index, sha256, rows, extents, bytes, violations, faults, damaged_files, .. } = backup;
+    for DatedBackupVerification { taken_at, verified: backup } in &report.backups {
+        let BackupVerifyReport {
+            applied_index, sha256, rows, extents, bytes, violations, faults, damaged_files, ..
+        } = backup;
         let verdict = match damaged_files {
             0 if backup.index_only => "index only, without file data".to_owned(),
             0 => "intact".to_owned(),

@@ -4,18 +4,18 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::replication::summary;
-use super::ring::{picture, state};
-use crate::error::{CliError, Exit};
-use crate::session::Session;
-use ringmaster_client::Directory;
+use super::ring::{overview, state};
+use crate::error::{CliError, CliExitCode};
+use crate::session::CliSession;
+use ringmaster_client::DirectoryClient;
 use ringmaster_domain::WallTime;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::api::{self, Replication, Ring};
+use ringmaster_protocol::api::{self, ReplicationResponse, RingInfo};
 
-const PAUSE: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Switches to the alternate screen, hides the cursor and turns off line wrapping.
-const OPEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
-const CLOSE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+const ENTER_SCREEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const LEAVE_SCREEN: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 /// A redraw moves the cursor home, clears the rest of each line, and finally clears everything below.
 const HOME: &str = "\x1b[H";
 const CLEAR_LINE: &str = "\x1b[K\n";
@@ -25,87 +25,90 @@ const CLEAR_BELOW: &str = "\x1b[J";
 ///
 /// On a terminal, the display is refreshed every second. Otherwise, one line is printed for each change.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {}
+pub(crate) struct WatchArgs {}
 
 #[derive(Serialize)]
-struct Seen {
-    ring: Ring,
-    replication: Replication,
+struct WatchSnapshot {
+    ring: RingInfo,
+    replication: ReplicationResponse,
 }
 
-pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(_: WatchArgs, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
-    session.hear_interrupts(true);
+    session.set_handles_interrupts(true);
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-    let screen = (!session.out.json && stdout().is_terminal()).then(Screen::open);
-    let mut before = String::new();
+    let screen = (!session.out.json && stdout().is_terminal()).then(AlternateScreen::open);
+    let mut previous = String::new();
     loop {
-        let seen = tokio::select! {
-            seen = look(&directory) => seen,
+        let snapshot = tokio::select! {
+            snapshot = poll(&directory) => snapshot,
             _ = &mut interrupted => return Ok(()),
         };
         // Keep running while the cluster is unavailable: the user may be watching an election or a node failure.
-        let seen = match seen {
-            Err(error) if error.exit != Exit::Unavailable => return Err(error),
-            seen => seen,
+        let snapshot = match snapshot {
+            Err(error) if error.exit != CliExitCode::Unavailable => return Err(error),
+            snapshot => snapshot,
         };
         if let Some(screen) = &screen {
-            screen.draw(&seen.map_or_else(|error| error.to_string(), |seen| picture(&seen.ring, &seen.replication)));
+            screen.draw(
+                &snapshot
+                    .map_or_else(|error| error.to_string(), |snapshot| overview(&snapshot.ring, &snapshot.replication)),
+            );
         } else {
-            let now = match &seen {
-                Ok(seen) if session.out.json => serde_json::to_string(seen).unwrap_or_default(),
+            let current = match &snapshot {
+                Ok(snapshot) if session.out.json => serde_json::to_string(snapshot).unwrap_or_default(),
                 Err(error) if session.out.json => serde_json::json!({ "error": error.to_string() }).to_string(),
-                Ok(seen) => line(seen),
+                Ok(snapshot) => line(snapshot),
                 Err(error) => error.to_string().replace('\n', "; "),
             };
-            if now != before {
-                let time = api::time(WallTime(SharedClock::system().wall_ms()));
+            if current != previous {
+                let time = api::format_time(WallTime(SharedClock::system().wall_ms()));
                 if session.out.json {
-                    session.out.line(&now)
+                    session.out.line(&current)
                 } else {
-                    session.out.line(format_args!("{time}  {now}"))
+                    session.out.line(format_args!("{time}  {current}"))
                 }
-                before = now;
+                previous = current;
             }
         }
         if session.out.is_closed() {
             return Ok(());
         }
         tokio::select! {
-            () = tokio::time::sleep(PAUSE) => {}
+            () = tokio::time::sleep(REFRESH_INTERVAL) => {}
             _ = &mut interrupted => return Ok(()),
         }
     }
 }
 
-async fn look(directory: &Directory) -> Result<Seen, CliError> {
-    Ok(Seen { ring: directory.ring().await?, replication: directory.replication().await? })
+async fn poll(directory: &DirectoryClient) -> Result<WatchSnapshot, CliError> {
+    Ok(WatchSnapshot { ring: directory.ring().await?, replication: directory.replication().await? })
 }
 
-fn line(seen: &Seen) -> String {
-    let servers = seen.ring.servers.iter().map(|server| format!("{} {}", server.server_id, state(server)));
+fn line(snapshot: &WatchSnapshot) -> String {
+    let servers = snapshot.ring.servers.iter().map(|server| format!("{} {}", server.server_id, state(server)));
     let servers = servers.collect::<Vec<_>>().join(", ");
-    format!("{servers}: {}", summary(&seen.replication).trim_end().replace('\n', "; "))
+    format!("{servers}: {}", summary(&snapshot.replication).trim_end().replace('\n', "; "))
 }
 
 /// Restores the terminal when dropped.
-struct Screen;
+struct AlternateScreen;
 
-impl Screen {
+impl AlternateScreen {
     fn open() -> Self {
-        write(OPEN);
+        write(ENTER_SCREEN);
         Self
     }
 
-    fn draw(&self, picture: &str) {
-        let lines: String = picture.lines().map(|line| format!("{line}{CLEAR_LINE}")).collect();
+    fn draw(&self, text: &str) {
+        let lines: String = text.lines().map(|line| format!("{line}{CLEAR_LINE}")).collect();
         write(&format!("{HOME}{lines}{CLEAR_BELOW}"));
     }
 }
 
-impl Drop for Screen {
+impl Drop for AlternateScreen {
     fn drop(&mut self) {
-        write(CLOSE);
+        write(LEAVE_SCREEN);
     }
 }
 

@@ -11,23 +11,23 @@ use rustix::fs::OFlags;
 
 use super::MODE_BITS;
 use crate::error::CliError;
-use crate::replacement::{PREFIX, SUFFIX, exists, sync_folder};
-use ringmaster_platform::local::{Kind, flags, folder_of, set_modified_ms};
+use crate::replacement::{PREFIX, SUFFIX, exists_error, sync_folder};
+use ringmaster_platform::local::{LocalFileKind, flags, folder_of, set_modified_ms};
 
 const SET_GROUP_ID: u32 = 0o2000;
 
 pub(crate) fn link_target(path: &Path) -> Result<String, CliError> {
-    let target = fs::read_link(path).map_err(|error| cannot("read", path, &error))?;
+    let target = fs::read_link(path).map_err(|error| io_error("read", path, &error))?;
     let invalid = |_| CliError::usage(format!("the target of {} is not valid UTF-8", path.display()));
     target.into_os_string().into_string().map_err(invalid)
 }
 
 /// Creates a link. With `replace`, it takes the place of a file or a link in one step.
 pub(crate) fn make_link(path: &Path, target: &str, replace: bool) -> Result<(), CliError> {
-    let made = match path.symlink_metadata().map(|found| Kind::of(found.file_type())) {
+    let created = match path.symlink_metadata().map(|found| LocalFileKind::of(found.file_type())) {
         Err(_) => symlink(target, path),
-        Ok(Kind::File | Kind::Link) if !replace => return Err(exists(path)),
-        Ok(Kind::File | Kind::Link) => tempfile::Builder::new()
+        Ok(LocalFileKind::File | LocalFileKind::Link) if !replace => return Err(exists_error(path)),
+        Ok(LocalFileKind::File | LocalFileKind::Link) => tempfile::Builder::new()
             .prefix(PREFIX)
             .suffix(SUFFIX)
             .make_in(folder_of(path), |temporary| symlink(target, temporary))
@@ -37,12 +37,12 @@ pub(crate) fn make_link(path: &Path, target: &str, replace: bool) -> Result<(), 
             return Err(CliError::refused(refused).hint("move it aside"));
         }
     };
-    made.map_err(|error| cannot("create", path, &error))?;
+    created.map_err(|error| io_error("create", path, &error))?;
     sync_folder(folder_of(path))
 }
 
 pub(crate) fn mode(path: &Path) -> Result<u32, CliError> {
-    Ok(path.symlink_metadata().map_err(|error| cannot("read", path, &error))?.mode() & MODE_BITS)
+    Ok(path.symlink_metadata().map_err(|error| io_error("read", path, &error))?.mode() & MODE_BITS)
 }
 
 /// Sets the mode of a file or a directory. A directory keeps its own set-group-ID bit, as with chmod(1).
@@ -52,15 +52,15 @@ pub(crate) fn set_mode(path: &Path, mode: u32) -> Result<(), CliError> {
         if found.mode() & MODE_BITS == mode {
             return Ok(());
         }
-        let own = if found.is_dir() { found.mode() & SET_GROUP_ID } else { 0 };
-        let permissions = Permissions::from_mode(mode & MODE_BITS | own);
+        let setgid = if found.is_dir() { found.mode() & SET_GROUP_ID } else { 0 };
+        let permissions = Permissions::from_mode(mode & MODE_BITS | setgid);
         match open(path) {
             // The owner lacks read permission. A link would fail with a different error.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => fs::set_permissions(path, permissions),
             opened => opened?.set_permissions(permissions),
         }
     };
-    set().map_err(|error| cannot("set the mode of", path, &error))
+    set().map_err(|error| io_error("set the mode of", path, &error))
 }
 
 /// Sets a file's modification time, if this user may.
@@ -72,19 +72,19 @@ fn open(path: &Path) -> io::Result<File> {
     File::options().read(true).custom_flags(flags(OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY)).open(path)
 }
 
-/// The directories that get their modes when a download ends. Until then their owner can write to them, and other users,
-/// who could swap an entry for a link, gain no such right.
+/// The directories that get their modes when a download ends. Until then their owner can write to them, and other
+/// users, who could swap an entry for a link, gain no such right.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryModes(Mutex<BTreeMap<PathBuf, u32>>);
 
 impl DirectoryModes {
     /// Prepares a directory for changes. It ends up with the mode `wanted`, or else with its present one.
     pub(crate) fn open(&self, path: &Path, wanted: Option<u32>) -> Result<(), CliError> {
-        let present = mode(path)?;
-        let wanted = wanted.unwrap_or(present);
-        let meanwhile = (wanted | 0o700) & (present | !0o022);
-        set_mode(path, meanwhile)?;
-        if meanwhile != wanted {
+        let current = mode(path)?;
+        let wanted = wanted.unwrap_or(current);
+        let interim = (wanted | 0o700) & (current | !0o022);
+        set_mode(path, interim)?;
+        if interim != wanted {
             self.0.lock().insert(path.to_owned(), wanted);
         }
         Ok(())
@@ -108,6 +108,6 @@ impl Drop for DirectoryModes {
     }
 }
 
-fn cannot(verb: &str, path: &Path, error: &io::Error) -> CliError {
+fn io_error(verb: &str, path: &Path, error: &io::Error) -> CliError {
     CliError::local(format_args!("cannot {verb} {}", path.display()), error)
 }

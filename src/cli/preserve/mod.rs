@@ -7,27 +7,27 @@
 pub(super) mod local;
 pub(super) mod stored;
 
-use ringmaster_platform::local::Kind;
-use ringmaster_protocol::api::{self, Stat};
-use ringmaster_protocol::fs::{InodeKind, Posix};
+use ringmaster_platform::local::LocalFileKind;
+use ringmaster_protocol::api::{self, EntryInfo};
+use ringmaster_protocol::fs::{InodeKindName, PosixInfo};
 
 /// The permissions and the sticky bit.
 pub(super) const MODE_BITS: u32 = 0o1777;
 
 /// The mode to restore, if one is stored.
-pub(super) fn mode_of(posix: Option<Posix>) -> Option<u32> {
+pub(super) fn mode_of(posix: Option<PosixInfo>) -> Option<u32> {
     Some(posix?.mode? & MODE_BITS)
 }
 
 /// Without attributes, a link or a special file counts as a regular file.
-pub(super) fn kind_of(stat: &Stat, posix: Option<Posix>) -> Kind {
+pub(super) fn kind_of(stat: &EntryInfo, posix: Option<PosixInfo>) -> LocalFileKind {
     match posix.map(|posix| posix.kind) {
-        _ if stat.kind == api::Kind::Directory => Kind::Directory,
-        None | Some(InodeKind::File | InodeKind::Directory) => Kind::File,
-        Some(InodeKind::Symlink) => Kind::Link,
-        Some(InodeKind::Fifo) => Kind::Pipe,
-        Some(InodeKind::Socket) => Kind::Socket,
-        Some(InodeKind::CharDevice) => Kind::Character,
-        Some(InodeKind::BlockDevice) => Kind::Block,
+        _ if stat.kind == api::EntryKindName::Directory => LocalFileKind::Directory,
+        None | Some(InodeKindName::File | InodeKindName::Directory) => LocalFileKind::File,
+        Some(InodeKindName::Symlink) => LocalFileKind::Link,
+        Some(InodeKindName::Fifo) => LocalFileKind::Pipe,
+        Some(InodeKindName::Socket) => LocalFileKind::Socket,
+        Some(InodeKindName::CharDevice) => LocalFileKind::Character,
+        Some(InodeKindName::BlockDevice) => LocalFileKind::Block,
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr};
 use rustix::io::Errno;
 
-use super::Access;
+use super::ReplacementPermissions;
 
 const ACCESS_LIST: &str = "system.posix_acl_access";
 /// `XATTR_SIZE_MAX`.
@@ -15,15 +15,17 @@ const MAX_ATTRIBUTE: usize = 64 * 1024;
 
 /// Copies the ACL of `old` to `file`. If `old` has none, removes the one that `file` inherited from its directory,
 /// which would change the meaning of its mode.
-pub(super) fn preserve(file: &File, old: &Path, access: Access) -> io::Result<()> {
+pub(super) fn preserve(file: &File, old: &Path, access: ReplacementPermissions) -> io::Result<()> {
     let mut list = vec![0; MAX_ATTRIBUTE];
     let length = match access {
-        Access::Private => None,
-        Access::AsBefore | Access::Mode(_) => match getxattr(old, ACCESS_LIST, &mut list[..]) {
-            Ok(length) => Some(length),
-            Err(Errno::NODATA | Errno::NOTSUP) => None,
-            Err(error) => return Err(error.into()),
-        },
+        ReplacementPermissions::Private => None,
+        ReplacementPermissions::Inherited | ReplacementPermissions::Mode(_) => {
+            match getxattr(old, ACCESS_LIST, &mut list[..]) {
+                Ok(length) => Some(length),
+                Err(Errno::NODATA | Errno::NOTSUP) => None,
+                Err(error) => return Err(error.into()),
+            }
+        }
     };
     match length {
         Some(length) => Ok(fsetxattr(file, ACCESS_LIST, &list[..length], XattrFlags::empty())?),

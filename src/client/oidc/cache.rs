@@ -9,53 +9,53 @@ use ringmaster_platform::clock::SharedClock;
 
 /// The maximum age of a cached value, and the minimum interval between fetches, successful or not.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
-    pub(super) fresh: Duration,
-    pub(super) between: Duration,
+pub(super) struct RefreshPolicy {
+    pub(super) max_age: Duration,
+    pub(super) min_interval: Duration,
 }
 
 /// Caches one value. Concurrent callers wait for and share a single fetch.
-pub(super) struct Kept<T>(Mutex<Last<T>>);
+pub(super) struct RefreshingCache<T>(Mutex<RefreshingCacheState<T>>);
 
-struct Last<T> {
+struct RefreshingCacheState<T> {
     /// The time of the fetch, and the value.
     value: Option<(Duration, T)>,
     /// The time of the last fetch attempt, and its error, if any.
-    tried: Option<(Duration, Option<IdentityProviderError>)>,
+    last_attempt: Option<(Duration, Option<IdentityProviderError>)>,
 }
 
-impl<T> Default for Kept<T> {
+impl<T> Default for RefreshingCache<T> {
     fn default() -> Self {
-        Self(Mutex::new(Last { value: None, tried: None }))
+        Self(Mutex::new(RefreshingCacheState { value: None, last_attempt: None }))
     }
 }
 
-impl<T: Clone> Kept<T> {
+impl<T: Clone> RefreshingCache<T> {
     /// Returns the cached value, refreshing it with `fetch` when due. Falls back to a stale value if the refresh fails.
     pub(super) async fn get(
         &self,
-        pace: Pace,
+        policy: RefreshPolicy,
         clock: &SharedClock,
         fetch: impl Future<Output = Result<T, IdentityProviderError>>,
     ) -> Result<T, IdentityProviderError> {
-        let mut last = self.0.lock().await;
+        let mut state = self.0.lock().await;
         let since = |then: Duration| clock.monotonic().saturating_sub(then);
-        if let Some((at, value)) = &last.value
-            && since(*at) < pace.fresh
+        if let Some((at, value)) = &state.value
+            && since(*at) < policy.max_age
         {
             return Ok(value.clone());
         }
-        let waits = last.tried.as_ref().is_some_and(|(at, _)| since(*at) < pace.between);
-        if !waits {
+        let is_throttled = state.last_attempt.as_ref().is_some_and(|(at, _)| since(*at) < policy.min_interval);
+        if !is_throttled {
             let fetched = fetch.await;
             let now = clock.monotonic();
-            last.tried = Some((now, fetched.as_ref().err().cloned()));
+            state.last_attempt = Some((now, fetched.as_ref().err().cloned()));
             match fetched {
-                Ok(value) => last.value = Some((now, value)),
+                Ok(value) => state.value = Some((now, value)),
                 Err(error) => tracing::warn!(%error, "cannot refresh the identity provider's metadata or keys"),
             }
         }
-        match (&last.value, &last.tried) {
+        match (&state.value, &state.last_attempt) {
             (Some((_, value)), _) => Ok(value.clone()),
             (None, Some((_, Some(error)))) => Err(error.clone()),
             (None, _) => Err(IdentityProviderError::Unreachable("no request to it has completed yet".to_owned())),
@@ -70,24 +70,24 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn many_who_ask_have_it_fetched_once_and_a_failure_is_not_tried_at_once() {
-        let (kept, clock, fetched) = (Kept::default(), SharedClock::system(), AtomicU32::new(0));
-        let pace = Pace { fresh: Duration::from_secs(60), between: Duration::from_secs(60) };
+    async fn shares_one_fetch_and_throttles_retries() {
+        let (cache, clock, fetched) = (RefreshingCache::default(), SharedClock::system(), AtomicU32::new(0));
+        let policy = RefreshPolicy { max_age: Duration::from_secs(60), min_interval: Duration::from_secs(60) };
         let fetch = |outcome: Result<u32, IdentityProviderError>| async {
             fetched.fetch_add(1, Ordering::Relaxed);
             outcome
         };
         let down = IdentityProviderError::Unreachable("down".to_owned());
         for _ in 0..3 {
-            assert_eq!(kept.get(pace, &clock, fetch(Err(down.clone()))).await, Err(down.clone()));
+            assert_eq!(cache.get(policy, &clock, fetch(Err(down.clone()))).await, Err(down.clone()));
         }
         assert_eq!(fetched.load(Ordering::Relaxed), 1);
-        let again = Pace { between: Duration::ZERO, ..pace };
-        let all = (0..10).map(|number| kept.get(again, &clock, fetch(Ok(number))));
+        let again = RefreshPolicy { min_interval: Duration::ZERO, ..policy };
+        let all = (0..10).map(|number| cache.get(again, &clock, fetch(Ok(number))));
         assert_eq!(futures_util::future::join_all(all).await, vec![Ok(0); 10]);
         assert_eq!(fetched.load(Ordering::Relaxed), 2);
         // A stale value is better than none.
-        let old = Pace { fresh: Duration::ZERO, between: Duration::ZERO };
-        assert_eq!(kept.get(old, &clock, fetch(Err(down))).await, Ok(0));
+        let old = RefreshPolicy { max_age: Duration::ZERO, min_interval: Duration::ZERO };
+        assert_eq!(cache.get(old, &clock, fetch(Err(down))).await, Ok(0));
     }
 }

@@ -4,19 +4,19 @@ use serde_json::{Map, Value};
 
 /// The verified claims about a user, from a token and from the UserInfo endpoint.
 ///
-/// Methods take the name of a claim or a path such as `realm_access.roles`. A claim whose own name contains the dots takes
-/// precedence over a nested one, and the token takes precedence over UserInfo.
+/// Methods take the name of a claim or a path such as `realm_access.roles`. A claim whose own name contains the dots
+/// takes precedence over a nested one, and the token takes precedence over UserInfo.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claims {
+pub struct OidcClaims {
     /// The provider's id for the user, which it never reassigns.
     pub subject: String,
     token: Map<String, Value>,
-    user_info: UserInfo,
+    user_info: UserInfoClaims,
 }
 
 /// Claims from the UserInfo endpoint, or the reason why there are none.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum UserInfo {
+pub(super) enum UserInfoClaims {
     /// A program presented the token. It may have requested fewer scopes than a browser login does.
     Unavailable,
     /// The response; empty if there was no need or no endpoint to ask.
@@ -24,12 +24,12 @@ pub(super) enum UserInfo {
     Failed,
 }
 
-impl Claims {
+impl OidcClaims {
     pub(super) const fn of_token(subject: String, token: Map<String, Value>) -> Self {
-        Self { subject, token, user_info: UserInfo::Unavailable }
+        Self { subject, token, user_info: UserInfoClaims::Unavailable }
     }
 
-    pub(super) fn with(self, user_info: UserInfo) -> Self {
+    pub(super) fn with(self, user_info: UserInfoClaims) -> Self {
         Self { user_info, ..self }
     }
 
@@ -68,26 +68,26 @@ impl Claims {
 
     /// Whether a UserInfo request was needed and failed.
     pub fn user_info_failed(&self) -> bool {
-        self.user_info == UserInfo::Failed
+        self.user_info == UserInfoClaims::Failed
     }
 
     /// Why the value of a claim is unknown, or `None` if it is known.
     ///
-    /// A claim that is absent from a complete browser login is known to be empty: Keycloak and others omit an empty list,
-    /// so this is how they report that a user has left the last group.
+    /// A claim that is absent from a complete browser login is known to be empty: Keycloak and others omit an empty
+    /// list, so this is how they report that a user has left the last group.
     pub fn why_unknown(&self, name: &str) -> Option<&'static str> {
         match (self.get(name), &self.user_info) {
             (Some(Value::Object(_) | Value::Number(_)), _) => Some("it is not a string, a boolean or a list"),
             (Some(_), _) => None,
             (None, _) if self.is_withheld(name) => Some("the provider sent an overage marker in its place"),
-            (None, UserInfo::Unavailable) => Some("the token that the client presented lacks it"),
-            (None, UserInfo::Failed) => Some("the UserInfo request failed"),
-            (None, UserInfo::Complete(_)) => None,
+            (None, UserInfoClaims::Unavailable) => Some("the token that the client presented lacks it"),
+            (None, UserInfoClaims::Failed) => Some("the UserInfo request failed"),
+            (None, UserInfoClaims::Complete(_)) => None,
         }
     }
 
-    /// Whether the provider says that the claim exists elsewhere: as a distributed claim (OpenID Connect Core 5.6.2), which
-    /// Entra ID uses for users in too many groups, or with Entra ID's shorter marker `hasgroups`.
+    /// Whether the provider says that the claim exists elsewhere: as a distributed claim (OpenID Connect Core 5.6.2),
+    /// which Entra ID uses for users in too many groups, or with Entra ID's shorter marker `hasgroups`.
     fn is_withheld(&self, name: &str) -> bool {
         let covers = |key: &String| name.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
         let mut distributed = self.sources().filter_map(|source| source.get("_claim_names")?.as_object());
@@ -100,8 +100,8 @@ impl Claims {
 
     fn sources(&self) -> impl Iterator<Item = &Map<String, Value>> {
         let user_info = match &self.user_info {
-            UserInfo::Complete(claims) => Some(claims),
-            UserInfo::Unavailable | UserInfo::Failed => None,
+            UserInfoClaims::Complete(claims) => Some(claims),
+            UserInfoClaims::Unavailable | UserInfoClaims::Failed => None,
         };
         std::iter::once(&self.token).chain(user_info)
     }
@@ -124,8 +124,8 @@ mod tests {
         serde_json::from_value(value).expect("an object")
     }
 
-    fn browser_login(token: Value, user_info: Value) -> Claims {
-        Claims::of_token("1".to_owned(), object(token)).with(UserInfo::Complete(object(user_info)))
+    fn browser_login(token: Value, user_info: Value) -> OidcClaims {
+        OidcClaims::of_token("1".to_owned(), object(token)).with(UserInfoClaims::Complete(object(user_info)))
     }
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn tells_an_empty_claim_from_an_unknown_one() {
+    fn distinguishes_empty_from_unknown_claims() {
         let is_unknown = |token: Value, name: &str| browser_login(token, json!({})).why_unknown(name).is_some();
         let overage = json!({"_claim_names": {"groups": "src1"}});
         assert!(is_unknown(overage.clone(), "groups") && is_unknown(overage.clone(), "groups.names"));
@@ -164,8 +164,8 @@ mod tests {
         assert!(is_unknown(json!({"hasgroups": true}), "groups") && !is_unknown(json!({"hasgroups": true}), "roles"));
         assert!(is_unknown(json!({"groups": {"staff": 1}}), "groups"));
         assert!(!is_unknown(json!({}), "groups") && !is_unknown(json!({"hasgroups": true, "groups": []}), "groups"));
-        for user_info in [UserInfo::Unavailable, UserInfo::Failed] {
-            let claims = Claims::of_token("1".to_owned(), object(json!({"roles": []}))).with(user_info);
+        for user_info in [UserInfoClaims::Unavailable, UserInfoClaims::Failed] {
+            let claims = OidcClaims::of_token("1".to_owned(), object(json!({"roles": []}))).with(user_info);
             assert!(claims.why_unknown("groups").is_some() && claims.why_unknown("roles").is_none());
         }
     }

@@ -1,7 +1,7 @@
 //! Makes text from an identity provider safe for logs and error messages.
 
-/// The longest excerpt, without the ellipsis. Entra ID's descriptions, the longest in common use, state the cause in this many
-/// bytes.
+/// The longest excerpt, without the ellipsis. Entra ID's descriptions, the longest in common use, state the cause in
+/// this many bytes.
 const MAX_EXCERPT_BYTES: usize = 400;
 
 /// The beginning of `text` on one line, with control and other unprintable characters escaped.

@@ -11,9 +11,9 @@ mod signatures;
 mod token;
 mod user_info;
 
-pub use claims::Claims;
+pub use claims::OidcClaims;
 pub use messages::{describe_error, excerpt};
-pub use token::Fault;
+pub use token::OidcTokenError;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,17 +25,19 @@ use serde::de::{DeserializeOwned, Deserializer, Error as _};
 use url::Url;
 use url::form_urlencoded::{Serializer, byte_serialize};
 
-use cache::{Kept, Pace};
+use cache::{RefreshPolicy, RefreshingCache};
 use ringmaster_platform::clock::SharedClock;
-use token::{Expected, Keys};
+use token::{ExpectedClaims, ProviderKeys};
 
 /// Includes reading the body.
-const ANSWER: Duration = Duration::from_secs(5);
-const MOST_BYTES: usize = 256 * 1024;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_RESPONSE_BYTES: usize = 256 * 1024;
 /// Refreshes cached data after an hour, and waits a few seconds after a failure.
-const HOURLY: Pace = Pace { fresh: Duration::from_secs(3600), between: Duration::from_secs(5) };
+const HOURLY: RefreshPolicy =
+    RefreshPolicy { max_age: Duration::from_secs(3600), min_interval: Duration::from_secs(5) };
 /// Refresh policy for an unknown key: forged tokens cause at most one request per minute.
-const UNKNOWN_KEY: Pace = Pace { fresh: Duration::from_secs(60), between: Duration::from_secs(60) };
+const UNKNOWN_KEY: RefreshPolicy =
+    RefreshPolicy { max_age: Duration::from_secs(60), min_interval: Duration::from_secs(60) };
 
 /// The reason why an OIDC login failed. The messages are only for the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,12 +51,12 @@ pub enum IdentityProviderError {
     #[error("the identity provider refused the authorization code: {0}")]
     Refused(String),
     #[error("{0}")]
-    Token(#[from] Fault),
+    Token(#[from] OidcTokenError),
 }
 
 /// This cluster's client registration at the identity provider.
 #[derive(Clone)]
-pub struct Client {
+pub struct OidcClientConfig {
     /// The issuer URL, exactly as the provider spells it.
     pub issuer: String,
     pub client_id: String,
@@ -69,7 +71,7 @@ pub struct Client {
 /// Optional settings of an [`IdentityProvider`].
 #[derive(Clone, Default)]
 #[non_exhaustive]
-pub struct Options {
+pub struct IdentityProviderOptions {
     /// The exact scopes to request. They replace [`OidcClientConfig::scope`], [`OidcClientConfig::more`] and
     /// `optional_scopes`.
     pub scopes: Option<Vec<String>>,
@@ -86,17 +88,17 @@ pub struct Options {
 }
 
 pub struct IdentityProvider {
-    client: Client,
-    options: Options,
+    client: OidcClientConfig,
+    options: IdentityProviderOptions,
     http: reqwest::Client,
     clock: SharedClock,
-    description: Kept<Description>,
-    keys: Kept<Keys>,
+    discovery: RefreshingCache<DiscoveryDocument>,
+    keys: RefreshingCache<ProviderKeys>,
 }
 
 /// The fields of a provider's metadata (OpenID Connect Discovery 1.0) that this client uses.
 #[derive(Clone, Debug, Deserialize)]
-struct Description {
+struct DiscoveryDocument {
     issuer: String,
     #[serde(deserialize_with = "url")]
     authorization_endpoint: Url,
@@ -127,14 +129,14 @@ fn rs256() -> Vec<String> {
 
 /// The response to an authorization code exchange.
 #[derive(Deserialize)]
-struct Tokens {
+struct OidcTokenResponse {
     id_token: String,
     access_token: Option<String>,
 }
 
 /// An error response (RFC 6749, section 5.2).
 #[derive(Default, Deserialize)]
-struct Refusal {
+struct OAuthErrorResponse {
     #[serde(default)]
     error: String,
     error_description: Option<String>,
@@ -142,7 +144,7 @@ struct Refusal {
 
 /// The parameters of one authorization request, which bind the provider's response to it.
 #[derive(Clone, Copy, Debug)]
-pub struct Attempt<'a> {
+pub struct OidcLoginAttempt<'a> {
     pub state: &'a str,
     pub nonce: &'a str,
     /// SHA-256 of the verifier, in base64url.
@@ -153,16 +155,20 @@ pub struct Attempt<'a> {
 impl IdentityProvider {
     /// # Errors
     /// When no HTTP client can be made.
-    pub fn new(client: Client, clock: SharedClock) -> anyhow::Result<Self> {
-        Self::with_options(client, Options::default(), clock)
+    pub fn new(client: OidcClientConfig, clock: SharedClock) -> anyhow::Result<Self> {
+        Self::with_options(client, IdentityProviderOptions::default(), clock)
     }
 
     /// As [`Self::new`], with optional settings.
     ///
     /// # Errors
     /// If the CA file or the proxy URL cannot be used.
-    pub fn with_options(client: Client, options: Options, clock: SharedClock) -> anyhow::Result<Self> {
-        let mut builder = ringmaster_trust::for_users(options.ca_file.as_deref()).map_err(|error| {
+    pub fn with_options(
+        client: OidcClientConfig,
+        options: IdentityProviderOptions,
+        clock: SharedClock,
+    ) -> anyhow::Result<Self> {
+        let mut builder = ringmaster_trust::user_client_builder(options.ca_file.as_deref()).map_err(|error| {
             let Some(file) = &options.ca_file else { return error };
             anyhow!(
                 "cannot read CA certificates in PEM from {} (`oidc.ca_file`): {}",
@@ -179,11 +185,18 @@ impl IdentityProvider {
         // Redirects stay disabled: the discovery document names each endpoint.
         let http = builder
             .retry(reqwest::retry::never())
-            .connect_timeout(ANSWER)
-            .timeout(ANSWER)
+            .connect_timeout(RESPONSE_TIMEOUT)
+            .timeout(RESPONSE_TIMEOUT)
             .user_agent(concat!("ringmaster/", env!("CARGO_PKG_VERSION")))
             .build()?;
-        Ok(Self { client, options, http, clock, description: Kept::default(), keys: Kept::default() })
+        Ok(Self {
+            client,
+            options,
+            http,
+            clock,
+            discovery: RefreshingCache::default(),
+            keys: RefreshingCache::default(),
+        })
     }
 
     pub fn name(&self) -> &str {
@@ -194,8 +207,8 @@ impl IdentityProvider {
     ///
     /// # Errors
     /// If discovery fails.
-    pub async fn authorization(&self, attempt: Attempt<'_>) -> Result<String, IdentityProviderError> {
-        let Description { authorization_endpoint: mut url, scopes_supported, .. } = self.description().await?;
+    pub async fn authorization(&self, attempt: OidcLoginAttempt<'_>) -> Result<String, IdentityProviderError> {
+        let DiscoveryDocument { authorization_endpoint: mut url, scopes_supported, .. } = self.discovery().await?;
         let scope = self.scope(&scopes_supported);
         url.query_pairs_mut()
             .append_pair("response_type", "code")
@@ -228,10 +241,10 @@ impl IdentityProvider {
     ///
     /// # Errors
     /// If the parameter is absent and discovery fails.
-    pub async fn is_named(&self, said: Option<&str>) -> Result<bool, IdentityProviderError> {
-        match said {
-            Some(said) => Ok(said == self.client.issuer),
-            None => Ok(!self.description().await?.authorization_response_iss_parameter_supported),
+    pub async fn is_named(&self, reported: Option<&str>) -> Result<bool, IdentityProviderError> {
+        match reported {
+            Some(reported) => Ok(reported == self.client.issuer),
+            None => Ok(!self.discovery().await?.authorization_response_iss_parameter_supported),
         }
     }
 
@@ -243,11 +256,11 @@ impl IdentityProvider {
         &self,
         code: &str,
         verifier: &str,
-        attempt: Attempt<'_>,
-    ) -> Result<Claims, IdentityProviderError> {
-        let description = self.description().await?;
-        let request = self.redemption(
-            &description,
+        attempt: OidcLoginAttempt<'_>,
+    ) -> Result<OidcClaims, IdentityProviderError> {
+        let discovery = self.discovery().await?;
+        let request = self.token_request(
+            &discovery,
             &[
                 ("grant_type", "authorization_code"),
                 ("code", code),
@@ -255,33 +268,33 @@ impl IdentityProvider {
                 ("code_verifier", verifier),
             ],
         );
-        let answer = request.send().await.map_err(|error| unreachable(&error))?;
-        let (status, body) = (answer.status(), read(answer).await?);
+        let response = request.send().await.map_err(|error| unreachable(&error))?;
+        let (status, body) = (response.status(), read(response).await?);
         if status.is_success() {
-            let tokens: Tokens = parse("the token response", &body)?;
+            let tokens: OidcTokenResponse = parse("the token response", &body)?;
             let claims = self.verify(&tokens.id_token, Some(attempt.nonce)).await?;
-            return self.complete(claims, &description, tokens.access_token.as_deref()).await;
+            return self.add_user_info(claims, &discovery, tokens.access_token.as_deref()).await;
         }
-        let refusal: Refusal = serde_json::from_slice(&body).unwrap_or_default();
+        let refusal: OAuthErrorResponse = serde_json::from_slice(&body).unwrap_or_default();
         // Some providers repeat the code in the description.
         let explanation = refusal.error_description.map(|text| text.replace(code, "[code]"));
-        let said = format!("{status}, {}", describe_error(&refusal.error, explanation.as_deref()));
+        let reported = format!("{status}, {}", describe_error(&refusal.error, explanation.as_deref()));
         Err(match refusal.error.as_str() {
-            "invalid_grant" => IdentityProviderError::Refused(said),
-            _ if status.is_server_error() => IdentityProviderError::Unreachable(said),
+            "invalid_grant" => IdentityProviderError::Refused(reported),
+            _ if status.is_server_error() => IdentityProviderError::Unreachable(reported),
             _ => IdentityProviderError::Wrong(format!(
-                "the token endpoint returned {said}; check the client id, the secret and the redirect URL"
+                "the token endpoint returned {reported}; check the client id, the secret and the redirect URL"
             )),
         })
     }
 
     /// Builds a token request. The client secret goes in the `Authorization` header, unless the provider only accepts
     /// it in the form.
-    fn redemption(&self, description: &Description, fields: &[(&str, &str)]) -> RequestBuilder {
+    fn token_request(&self, discovery: &DiscoveryDocument, fields: &[(&str, &str)]) -> RequestBuilder {
         let mut form = Serializer::new(String::new());
         form.extend_pairs(fields);
-        let mut request = self.http.post(description.token_endpoint.clone()).header(header::ACCEPT, "application/json");
-        let methods = &description.token_endpoint_auth_methods_supported;
+        let mut request = self.http.post(discovery.token_endpoint.clone()).header(header::ACCEPT, "application/json");
+        let methods = &discovery.token_endpoint_auth_methods_supported;
         let in_form = methods.iter().any(|method| method == "client_secret_post")
             && !methods.iter().any(|method| method == "client_secret_basic");
         match &self.client.secret {
@@ -304,27 +317,27 @@ impl IdentityProvider {
     ///
     /// # Errors
     /// If the token is invalid, or the provider's keys cannot be fetched.
-    pub async fn verify(&self, token: &str, nonce: Option<&str>) -> Result<Claims, IdentityProviderError> {
-        let description = self.description().await?;
-        let head = token::head(token, &description.id_token_signing_alg_values_supported)?;
-        let mut keys = self.keys(&description, HOURLY).await?;
+    pub async fn verify(&self, token: &str, nonce: Option<&str>) -> Result<OidcClaims, IdentityProviderError> {
+        let discovery = self.discovery().await?;
+        let head = token::parse_header(token, &discovery.id_token_signing_alg_values_supported)?;
+        let mut keys = self.keys(&discovery, HOURLY).await?;
         if keys.find(&head).is_none() {
-            keys = self.keys(&description, UNKNOWN_KEY).await?;
+            keys = self.keys(&discovery, UNKNOWN_KEY).await?;
         }
-        let key = keys.find(&head).ok_or(Fault::Key)?;
+        let key = keys.find(&head).ok_or(OidcTokenError::Key)?;
         let (issuer, client_id, now) = (&self.client.issuer, &self.client.client_id, self.clock.agreed_ms() / 1000);
         let accepted_clients = &self.options.accepted_clients;
-        Ok(token::read(token, &head, key, Expected { issuer, client_id, accepted_clients, nonce, now })?)
+        Ok(token::validate(token, &head, key, ExpectedClaims { issuer, client_id, accepted_clients, nonce, now })?)
     }
 
-    async fn description(&self) -> Result<Description, IdentityProviderError> {
-        self.description.get(HOURLY, &self.clock, self.describe()).await
+    async fn discovery(&self) -> Result<DiscoveryDocument, IdentityProviderError> {
+        self.discovery.get(HOURLY, &self.clock, self.fetch_discovery()).await
     }
 
-    async fn describe(&self) -> Result<Description, IdentityProviderError> {
+    async fn fetch_discovery(&self) -> Result<DiscoveryDocument, IdentityProviderError> {
         let issuer = &self.client.issuer;
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let found: Description = self.fetch(&url).await?;
+        let found: DiscoveryDocument = self.fetch(&url).await?;
         if found.issuer != *issuer {
             let named = excerpt(&found.issuer);
             return Err(IdentityProviderError::Wrong(format!(
@@ -346,15 +359,19 @@ impl IdentityProvider {
         Err(IdentityProviderError::Wrong(format!("the endpoint {} does not use TLS", excerpt(endpoint.as_str()))))
     }
 
-    async fn keys(&self, description: &Description, pace: Pace) -> Result<Keys, IdentityProviderError> {
-        let fetch = async { Ok(Keys::of(self.fetch(description.jwks_uri.as_str()).await?)) };
-        self.keys.get(pace, &self.clock, fetch).await
+    async fn keys(
+        &self,
+        discovery: &DiscoveryDocument,
+        policy: RefreshPolicy,
+    ) -> Result<ProviderKeys, IdentityProviderError> {
+        let fetch = async { Ok(ProviderKeys::from_jwks(self.fetch(discovery.jwks_uri.as_str()).await?)) };
+        self.keys.get(policy, &self.clock, fetch).await
     }
 
     async fn fetch<T: DeserializeOwned>(&self, url: &str) -> Result<T, IdentityProviderError> {
-        let answer = self.http.get(url).send().await.map_err(|error| unreachable(&error))?;
-        match answer.status() {
-            status if status.is_success() => parse(url, &read(answer).await?),
+        let response = self.http.get(url).send().await.map_err(|error| unreachable(&error))?;
+        match response.status() {
+            status if status.is_success() => parse(url, &read(response).await?),
             status if status.is_server_error() => {
                 Err(IdentityProviderError::Unreachable(format!("{url} returned {status}")))
             }
@@ -364,13 +381,13 @@ impl IdentityProvider {
 }
 
 /// Reads a body of at most `MAX_RESPONSE_BYTES`.
-async fn read(mut answer: Response) -> Result<Vec<u8>, IdentityProviderError> {
+async fn read(mut response: Response) -> Result<Vec<u8>, IdentityProviderError> {
     let mut body = Vec::new();
-    while let Some(piece) = answer.chunk().await.map_err(|error| unreachable(&error))? {
-        if body.len() + piece.len() > MOST_BYTES {
-            return Err(IdentityProviderError::Wrong(format!("a response is longer than {MOST_BYTES} bytes")));
+    while let Some(chunk) = response.chunk().await.map_err(|error| unreachable(&error))? {
+        if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+            return Err(IdentityProviderError::Wrong(format!("a response is longer than {MAX_RESPONSE_BYTES} bytes")));
         }
-        body.extend_from_slice(&piece);
+        body.extend_from_slice(&chunk);
     }
     Ok(body)
 }
@@ -381,5 +398,5 @@ fn parse<T: DeserializeOwned>(what: &str, body: &[u8]) -> Result<T, IdentityProv
 }
 
 fn unreachable(error: &reqwest::Error) -> IdentityProviderError {
-    IdentityProviderError::Unreachable(ringmaster_trust::why_external(error, "`oidc.ca_file`"))
+    IdentityProviderError::Unreachable(ringmaster_trust::describe_external_error(error, "`oidc.ca_file`"))
 }

@@ -30,7 +30,7 @@ pub(super) fn install() {
     });
 }
 
-struct Ring {
+struct RingJwtVerifier {
     algorithm: Algorithm,
     key: DecodingKey,
 }
@@ -39,20 +39,20 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
     if !ALGORITHMS.contains(algorithm) || key.family() != algorithm.family() {
         return Err(ErrorKind::UnsupportedAlgorithm.into());
     }
-    Ok(Box::new(Ring { algorithm: *algorithm, key: key.clone() }))
+    Ok(Box::new(RingJwtVerifier { algorithm: *algorithm, key: key.clone() }))
 }
 
-impl JwtVerifier for Ring {
+impl JwtVerifier for RingJwtVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }
 }
 
-impl Verifier<Vec<u8>> for Ring {
+impl Verifier<Vec<u8>> for RingJwtVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), signature::Error> {
-        let holds = match (self.algorithm, self.key.kind()) {
+        let result = match (self.algorithm, self.key.kind()) {
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => {
-                let key = RsaPublicKeyComponents { n: number(n), e: number(e) };
+                let key = RsaPublicKeyComponents { n: strip_leading_zeros(n), e: strip_leading_zeros(e) };
                 key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
             }
             (Algorithm::ES256, DecodingKeyKind::SecretOrDer(point)) => {
@@ -63,12 +63,12 @@ impl Verifier<Vec<u8>> for Ring {
             }
             _ => return Err(signature::Error::new()),
         };
-        holds.map_err(|_| signature::Error::new())
+        result.map_err(|_| signature::Error::new())
     }
 }
 
 /// Some issuers pad RSA integers with a leading zero, which `ring` rejects.
-fn number(bytes: &[u8]) -> &[u8] {
+fn strip_leading_zeros(bytes: &[u8]) -> &[u8] {
     let from = bytes.iter().position(|byte| *byte != 0).unwrap_or(bytes.len());
     &bytes[from..]
 }

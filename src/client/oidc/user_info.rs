@@ -4,35 +4,37 @@ use reqwest::header;
 use serde_json::{Map, Value};
 use url::Url;
 
-use super::claims::UserInfo;
-use super::{Claims, Description, IdentityProvider, IdentityProviderError, excerpt, parse, read, unreachable};
+use super::claims::UserInfoClaims;
+use super::{
+    DiscoveryDocument, IdentityProvider, IdentityProviderError, OidcClaims, excerpt, parse, read, unreachable,
+};
 
 impl IdentityProvider {
     /// Adds the UserInfo response to the claims of an ID token that lacks a wanted claim.
     ///
-    /// A failed request does not fail the login, because the ID token has authenticated the user. The missing claims are
-    /// then unknown.
+    /// A failed request does not fail the login, because the ID token has authenticated the user. The missing claims
+    /// are then unknown.
     ///
     /// # Errors
     /// If the response is about another user.
-    pub(super) async fn complete(
+    pub(super) async fn add_user_info(
         &self,
-        claims: Claims,
-        description: &Description,
+        claims: OidcClaims,
+        discovery: &DiscoveryDocument,
         access_token: Option<&str>,
-    ) -> Result<Claims, IdentityProviderError> {
+    ) -> Result<OidcClaims, IdentityProviderError> {
         let is_needed = self.options.user_info_claims.iter().any(|name| !claims.contains(name));
-        let Some(endpoint) = description.userinfo_endpoint.as_deref().filter(|_| is_needed) else {
-            return Ok(claims.with(UserInfo::Complete(Map::new())));
+        let Some(endpoint) = discovery.userinfo_endpoint.as_deref().filter(|_| is_needed) else {
+            return Ok(claims.with(UserInfoClaims::Complete(Map::new())));
         };
         match self.user_info(endpoint, access_token).await {
             Ok(response) if response.get("sub").and_then(Value::as_str) == Some(claims.subject.as_str()) => {
-                Ok(claims.with(UserInfo::Complete(response)))
+                Ok(claims.with(UserInfoClaims::Complete(response)))
             }
             Ok(_) => Err(IdentityProviderError::Wrong("UserInfo and the ID token differ in `sub`".to_owned())),
             Err(error) => {
                 tracing::warn!(%error, "the UserInfo request failed; if the ID token has all claims, set `oidc.userinfo = false`");
-                Ok(claims.with(UserInfo::Failed))
+                Ok(claims.with(UserInfoClaims::Failed))
             }
         }
     }

@@ -6,22 +6,27 @@ use std::time::Duration;
 
 use base64::Engine;
 use ringmaster_client::{
-    Directory, ErrorKind, Limits, Progress, ReadOptions, Source, UpdateOptions, WriteOptions, etag,
+    ClientErrorKind, ClientTimeouts, DirectoryClient, ProgressCallback, ReadOptions, UpdateOptions, UploadSource,
+    WriteOptions, etag,
 };
-use ringmaster_harness::scripted::{Node, Play, Seen, stat};
-use ringmaster_protocol::api::FileName;
+use ringmaster_harness::scripted::{RecordedRequest, ScriptedAction, ScriptedNode, stat};
+use ringmaster_protocol::api::FileSelector;
 use ringmaster_protocol::problem::Code;
 use sha2::Digest;
 use url::Url;
 
-fn directory(urls: &[&Url]) -> Directory {
-    let limits = Limits { retry_for: Duration::from_secs(10), stall: Duration::from_secs(1), ..Limits::default() };
+fn directory(urls: &[&Url]) -> DirectoryClient {
+    let limits = ClientTimeouts {
+        retry_for: Duration::from_secs(10),
+        stall: Duration::from_secs(1),
+        ..ClientTimeouts::default()
+    };
     let urls = urls.iter().map(|url| (*url).clone()).collect();
-    Directory::with_limits(urls, Some("secret-token".into()), limits).expect("a client")
+    DirectoryClient::with_limits(urls, Some("secret-token".into()), limits).expect("a client")
 }
 
-fn path(path: &str) -> FileName {
-    FileName { path: Some(path.into()), ..FileName::default() }
+fn path(path: &str) -> FileSelector {
+    FileSelector { path: Some(path.into()), ..FileSelector::default() }
 }
 
 /// Bytes that differ at every offset that matters.
@@ -33,34 +38,34 @@ fn repr_digest(content: &[u8]) -> String {
     format!("sha-256=:{}:", base64::prelude::BASE64_STANDARD.encode(sha2::Sha256::digest(content)))
 }
 
-fn stored(seen: &Seen) -> Play {
-    Play::json(201, &stat("/a", 1, &seen.body))
+fn stored(seen: &RecordedRequest) -> ScriptedAction {
+    ScriptedAction::json(201, &stat("/a", 1, &seen.body))
 }
 
 #[tokio::test]
-async fn an_upload_that_broke_off_is_sent_again_from_its_start() {
+async fn interrupted_upload_restarts() {
     let content = content(3 << 20);
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), &content).expect("written");
-    let node = Node::start_reading(Some(100_000), |_, _| Play::HangUp).await;
-    let good = Node::start(|_, seen| stored(seen)).await;
-    let most = Arc::new(AtomicU64::new(0));
-    let progress: Progress = {
-        let most = most.clone();
+    let node = ScriptedNode::start_reading(Some(100_000), |_, _| ScriptedAction::HangUp).await;
+    let good = ScriptedNode::start(|_, seen| stored(seen)).await;
+    let max_bytes = Arc::new(AtomicU64::new(0));
+    let progress: ProgressCallback = {
+        let max_bytes = max_bytes.clone();
         Arc::new(move |sent| {
-            most.fetch_max(sent, Ordering::Relaxed);
+            max_bytes.fetch_max(sent, Ordering::Relaxed);
         })
     };
     let directory = directory(&[&node.url, &good.url]);
     let mut attempts = 0;
     for _ in 0..4 {
-        let source = Source::file(file.path()).await.expect("readable");
+        let source = UploadSource::file(file.path()).await.expect("readable");
         let options = WriteOptions { content_type: Some("text/plain".into()), progress: Some(progress.clone()) };
         let answer = directory.write(&path("/a b"), source, options).await.expect("stored");
         assert_eq!(answer.size, Some(content.len() as u64));
         attempts += 1;
     }
-    assert_eq!(most.load(Ordering::Relaxed), content.len() as u64);
+    assert_eq!(max_bytes.load(Ordering::Relaxed), content.len() as u64);
     let (broken, good) = (node.seen(), good.seen());
     assert_eq!(good.len(), attempts);
     assert!(broken.len() <= 4);
@@ -78,9 +83,9 @@ async fn an_upload_that_broke_off_is_sent_again_from_its_start() {
 
 #[tokio::test]
 async fn an_upload_goes_straight_to_the_leader() {
-    let leader = Node::start(|_, seen| stored(seen)).await;
-    leader.knows(&[(1, &leader.url)], Some(1));
-    let source = Source::bytes(&b"hello"[..]);
+    let leader = ScriptedNode::start(|_, seen| stored(seen)).await;
+    leader.set_cluster(&[(1, &leader.url)], Some(1));
+    let source = UploadSource::bytes(&b"hello"[..]);
     directory(&[&leader.url]).write(&path("/a"), source, WriteOptions::default()).await.expect("stored");
     let seen = leader.seen();
     assert_eq!(seen[0].header("ringmaster-routing"), None);
@@ -90,14 +95,15 @@ async fn an_upload_goes_straight_to_the_leader() {
 #[tokio::test]
 async fn a_redirect_gets_the_whole_body_and_the_ticket_in_place_of_the_token() {
     let content = content(500_000);
-    let leader = Node::start(|_, seen| stored(seen)).await;
+    let leader = ScriptedNode::start(|_, seen| stored(seen)).await;
     let location = format!("{}update?path=%2Fa&ticket=abc", leader.url);
-    let follower = Node::start(move |_, _| Play::with(307, &[("location", location.clone())], "")).await;
-    follower.knows(&[(1, &follower.url), (2, &leader.url)], Some(1));
+    let follower =
+        ScriptedNode::start(move |_, _| ScriptedAction::with(307, &[("location", location.clone())], "")).await;
+    follower.set_cluster(&[(1, &follower.url), (2, &leader.url)], Some(1));
     let options =
         UpdateOptions { lock_token: Some("5.mac".into()), if_match: Some(etag(1, 2)), ..UpdateOptions::default() };
     let directory = directory(&[&follower.url]);
-    directory.update(&path("/a"), Source::bytes(content.clone()), options).await.expect("stored");
+    directory.update(&path("/a"), UploadSource::bytes(content.clone()), options).await.expect("stored");
     let (first, second) = (&follower.seen()[0], &leader.seen()[0]);
     assert_eq!(second.body, content);
     assert_eq!(second.uri.to_string(), "/update?path=%2Fa&ticket=abc");
@@ -110,74 +116,74 @@ async fn a_redirect_gets_the_whole_body_and_the_ticket_in_place_of_the_token() {
 
 #[tokio::test]
 async fn a_refusal_before_the_body_is_read_arrives() {
-    let node = Node::start_reading(Some(0), |_, _| Play::problem(Code::AlreadyExists)).await;
-    let source = Source::bytes(content(16 << 20));
+    let node = ScriptedNode::start_reading(Some(0), |_, _| ScriptedAction::problem(Code::AlreadyExists)).await;
+    let source = UploadSource::bytes(content(16 << 20));
     let error = directory(&[&node.url]).write(&path("/a"), source, WriteOptions::default()).await.expect_err("refused");
     assert_eq!(error.code(), Some(Code::AlreadyExists), "{error:?}");
 }
 
 #[tokio::test]
 async fn an_empty_file_has_a_length_of_zero() {
-    let node = Node::start(|_, seen| stored(seen)).await;
-    let source = Source::bytes(Vec::new());
+    let node = ScriptedNode::start(|_, seen| stored(seen)).await;
+    let source = UploadSource::bytes(Vec::new());
     directory(&[&node.url]).write(&path("/a"), source, WriteOptions::default()).await.expect("stored");
     assert_eq!(node.seen()[0].header("content-length"), Some("0"));
 }
 
 #[tokio::test]
 async fn a_file_that_is_cut_short_is_an_error_and_not_half_a_file() {
-    let node = Node::start(|_, seen| stored(seen)).await;
+    let node = ScriptedNode::start(|_, seen| stored(seen)).await;
     let directory = directory(&[&node.url]);
-    let short = Source::reader("a short reader", 100, || {
+    let short = UploadSource::reader("a short reader", 100, || {
         let reader: ringmaster_client::SourceReader = Box::new(&b"only this"[..]);
         Box::pin(std::future::ready(Ok(reader)))
     });
     let error = directory.write(&path("/a"), short, WriteOptions::default()).await.expect_err("short");
-    assert!(matches!(error.kind(), ErrorKind::Local(_)), "{error:?}");
+    assert!(matches!(error.kind(), ClientErrorKind::Local(_)), "{error:?}");
 
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(file.path(), b"before").expect("written");
-    let source = Source::file(file.path()).await.expect("readable");
+    let source = UploadSource::file(file.path()).await.expect("readable");
     std::fs::write(file.path(), b"something else").expect("written");
     let error = directory.write(&path("/a"), source, WriteOptions::default()).await.expect_err("changed");
     assert!(error.to_string().contains("was modified"), "{error}");
-    assert!(Source::file(std::env::temp_dir()).await.is_err(), "a directory is no source");
+    assert!(UploadSource::file(std::env::temp_dir()).await.is_err(), "a directory is no source");
 }
 
 /// Scripts a node that accepts a small file in one request, and a large one as a resumable upload at offset 0.
-fn resumable(seen: &Seen) -> Play {
+fn resumable(seen: &RecordedRequest) -> ScriptedAction {
     let id = format!("/uploads/{}", "0a".repeat(16));
     match (seen.method.as_str(), seen.path()) {
-        ("GET", "/uploads") => Play::json(200, &serde_json::json!({"uploads": [], "next_cursor": null})),
-        ("POST", "/uploads") => Play::with(201, &[("location", id)], ""),
-        ("HEAD", _) => Play::with(200, &[("upload-offset", "0".to_owned())], ""),
+        ("GET", "/uploads") => ScriptedAction::json(200, &serde_json::json!({"uploads": [], "next_cursor": null})),
+        ("POST", "/uploads") => ScriptedAction::with(201, &[("location", id)], ""),
+        ("HEAD", _) => ScriptedAction::with(200, &[("upload-offset", "0".to_owned())], ""),
         _ => stored(seen),
     }
 }
 
 /// Each request of a large upload may take hours. Only the time after an interruption counts against `retry_for`.
 #[tokio::test]
-async fn an_upload_that_broke_off_after_a_long_time_goes_on() {
+async fn long_upload_resumes_after_an_interruption() {
     const LENGTH: usize = (64 << 20) + 1;
     let patches = Arc::new(AtomicU64::new(0));
     let (seen_patches, whole) = (patches.clone(), vec![0; LENGTH]);
-    let node = Node::start_reading(Some(0), move |_, seen| match seen.method.as_str() {
-        "PATCH" if seen_patches.fetch_add(1, Ordering::Relaxed) < 12 => Play::HangUp,
-        "PATCH" => Play::with(204, &[("ringmaster-file-id", "1".to_owned())], ""),
+    let node = ScriptedNode::start_reading(Some(0), move |_, seen| match seen.method.as_str() {
+        "PATCH" if seen_patches.fetch_add(1, Ordering::Relaxed) < 12 => ScriptedAction::HangUp,
+        "PATCH" => ScriptedAction::with(204, &[("ringmaster-file-id", "1".to_owned())], ""),
         // The offset advances by one byte with each attempt.
-        "HEAD" => Play::with(200, &[("upload-offset", seen_patches.load(Ordering::Relaxed).to_string())], ""),
-        _ if seen.path() == "/stat" => Play::json(200, &stat("/a", 1, &whole)),
+        "HEAD" => ScriptedAction::with(200, &[("upload-offset", seen_patches.load(Ordering::Relaxed).to_string())], ""),
+        _ if seen.path() == "/stat" => ScriptedAction::json(200, &stat("/a", 1, &whole)),
         _ => resumable(seen),
     })
     .await;
     let file = tempfile::NamedTempFile::new().expect("a file");
     file.as_file().set_len(LENGTH as u64).expect("set");
-    let limits = Limits { retry_for: Duration::from_millis(300), ..Limits::default() };
-    let directory = Directory::with_limits(vec![node.url.clone()], None, limits).expect("a client");
+    let limits = ClientTimeouts { retry_for: Duration::from_millis(300), ..ClientTimeouts::default() };
+    let directory = DirectoryClient::with_limits(vec![node.url.clone()], None, limits).expect("a client");
     // The upload takes longer than `retry_for`.
-    let progress: Progress = Arc::new(|_| std::thread::sleep(Duration::from_millis(400)));
+    let progress: ProgressCallback = Arc::new(|_| std::thread::sleep(Duration::from_millis(400)));
     let options = WriteOptions { progress: Some(progress), ..WriteOptions::default() };
-    let source = Source::file(file.path()).await.expect("readable");
+    let source = UploadSource::file(file.path()).await.expect("readable");
     directory.write(&path("/a"), source, options).await.expect("stored");
     assert_eq!(patches.load(Ordering::Relaxed), 13);
 }
@@ -186,14 +192,14 @@ async fn an_upload_that_broke_off_after_a_long_time_goes_on() {
 async fn a_file_that_is_changed_while_it_is_sent_is_not_stored() {
     // One file is small enough to be read before it is sent, and the other is not.
     for length in [1_u64 << 20, (64 << 20) + 1] {
-        let node = Node::start(|_, seen| resumable(seen)).await;
+        let node = ScriptedNode::start(|_, seen| resumable(seen)).await;
         let file = tempfile::NamedTempFile::new().expect("a file");
         file.as_file().set_len(length).expect("set");
-        let progress: Progress = {
+        let progress: ProgressCallback = {
             let changed = file.reopen().expect("open");
             Arc::new(move |_| changed.set_len(length + 1).expect("set"))
         };
-        let source = Source::file(file.path()).await.expect("readable");
+        let source = UploadSource::file(file.path()).await.expect("readable");
         let options = WriteOptions { progress: Some(progress), ..WriteOptions::default() };
         let error = directory(&[&node.url]).write(&path("/a"), source, options).await.expect_err("changed");
         assert!(error.to_string().contains("it was modified during the upload"), "{error}");
@@ -206,35 +212,35 @@ async fn a_file_that_is_changed_after_an_attempt_that_may_have_stored_it_is_an_u
     let file = tempfile::NamedTempFile::new().expect("a file");
     file.as_file().set_len(100).expect("set");
     let changed = file.reopen().expect("open");
-    let node = Node::start(move |_, _| {
+    let node = ScriptedNode::start(move |_, _| {
         changed.set_len(50).expect("set");
-        Play::HangUp
+        ScriptedAction::HangUp
     })
     .await;
-    let source = Source::file(file.path()).await.expect("readable");
+    let source = UploadSource::file(file.path()).await.expect("readable");
     let error = directory(&[&node.url]).write(&path("/a"), source, WriteOptions::default()).await.expect_err("changed");
-    assert!(matches!(error.kind(), ErrorKind::OutcomeUnknown { .. }), "{error:?}");
+    assert!(matches!(error.kind(), ClientErrorKind::OutcomeUnknown { .. }), "{error:?}");
     assert!(error.to_string().contains("it was modified during the upload"), "{error}");
 }
 
 #[tokio::test]
-async fn the_digest_is_announced_and_the_answer_compared() {
+async fn sends_the_digest_and_checks_it_in_the_response() {
     let digest = "2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824";
-    let node = Node::start(move |_, seen| {
+    let node = ScriptedNode::start(move |_, seen| {
         let mut stat = stat("/a", 7, &seen.body);
         stat["sha256"] =
             if seen.uri.to_string().contains("good") { digest.into() } else { digest.replace('2', "3").into() };
-        Play::json(201, &stat)
+        ScriptedAction::json(201, &stat)
     })
     .await;
     let directory = directory(&[&node.url]);
-    let hello = || Source::bytes(&b"hello"[..]);
+    let hello = || UploadSource::bytes(&b"hello"[..]);
     directory.write(&path("/good"), hello(), WriteOptions::default()).await.expect("stored");
     assert_eq!(node.seen()[0].header("repr-digest"), Some("sha-256=:LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=:"));
     let unknown = || {
         let reader =
             || Box::pin(std::future::ready(Ok(Box::new(&b"hello"[..]) as ringmaster_client::SourceReader))) as _;
-        Source::reader("a reader", 5, reader)
+        UploadSource::reader("a reader", 5, reader)
     };
     directory.write(&path("/good"), unknown(), WriteOptions::default()).await.expect("stored");
     assert_eq!(node.seen()[1].header("repr-digest"), None, "it was not read before");
@@ -245,27 +251,34 @@ async fn the_digest_is_announced_and_the_answer_compared() {
 }
 
 #[tokio::test]
-async fn an_upload_that_nobody_takes_ends() {
+async fn stalled_upload_times_out() {
     // The body is larger than the socket buffers.
     let deaf = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url: Url = format!("http://{}", deaf.local_addr().expect("an address")).parse().expect("a url");
-    let limits =
-        Limits { retry_for: Duration::from_millis(500), stall: Duration::from_millis(500), ..Limits::default() };
-    let directory = Directory::with_limits(vec![url], None, limits).expect("a client");
+    let limits = ClientTimeouts {
+        retry_for: Duration::from_millis(500),
+        stall: Duration::from_millis(500),
+        ..ClientTimeouts::default()
+    };
+    let directory = DirectoryClient::with_limits(vec![url], None, limits).expect("a client");
     let file = path("/a");
-    let write = directory.write(&file, Source::bytes(content(32 << 20)), WriteOptions::default());
+    let write = directory.write(&file, UploadSource::bytes(content(32 << 20)), WriteOptions::default());
     let error = tokio::time::timeout(Duration::from_secs(60), write).await.expect("it ends").expect_err("stalled");
-    assert!(matches!(error.kind(), ErrorKind::Unavailable), "none can have the whole of it: {error:?}");
+    assert!(matches!(error.kind(), ClientErrorKind::Unavailable), "none can have the whole of it: {error:?}");
 }
 
 /// Serves `content` from the start of the requested range, at most `max_bytes` per response.
-fn serve_parts(content: Vec<u8>, most: usize, stalls: bool) -> impl Fn(usize, &Seen) -> Play + Send + Sync {
+fn serve_parts(
+    content: Vec<u8>,
+    max_bytes: usize,
+    stalls: bool,
+) -> impl Fn(usize, &RecordedRequest) -> ScriptedAction + Send + Sync {
     move |_, seen| {
         let from = seen.header("range").map_or(0, |range| {
             let from = range.strip_prefix("bytes=").and_then(|range| range.strip_suffix('-'));
             from.expect("an open range").parse().expect("a number")
         });
-        let end = content.len().min(from + most);
+        let end = content.len().min(from + max_bytes);
         let mut headers = vec![
             ("etag", etag(1, 1)),
             ("content-type", "text/plain".to_owned()),
@@ -277,19 +290,19 @@ fn serve_parts(content: Vec<u8>, most: usize, stalls: bool) -> impl Fn(usize, &S
             headers.push(("content-range", format!("bytes {from}-{}/{}", content.len() - 1, content.len())));
         }
         match (end == content.len(), stalls) {
-            (true, _) => Play::with(status, &headers, content[from..].to_vec()),
-            (false, true) => Play::stalled_body(status, &headers, &content[from..end]),
-            (false, false) => Play::broken_body(status, &headers, &content[from..end]),
+            (true, _) => ScriptedAction::with(status, &headers, content[from..].to_vec()),
+            (false, true) => ScriptedAction::stalled_body(status, &headers, &content[from..end]),
+            (false, false) => ScriptedAction::broken_body(status, &headers, &content[from..end]),
         }
     }
 }
 
 #[tokio::test]
-async fn a_download_goes_on_where_it_broke_off() {
+async fn interrupted_download_resumes() {
     for stalls in [false, true] {
         let content = content(1_000_000);
-        let a = Node::start(serve_parts(content.clone(), 300_000, stalls)).await;
-        let b = Node::start(serve_parts(content.clone(), 300_000, stalls)).await;
+        let a = ScriptedNode::start(serve_parts(content.clone(), 300_000, stalls)).await;
+        let b = ScriptedNode::start(serve_parts(content.clone(), 300_000, stalls)).await;
         let mut got = Vec::new();
         let read =
             directory(&[&a.url, &b.url]).read(&path("/a"), &ReadOptions::default(), &mut got).await.expect("read");
@@ -299,21 +312,21 @@ async fn a_download_goes_on_where_it_broke_off() {
         let (a, b) = (a.seen(), b.seen());
         assert_eq!(a.len() + b.len(), 4);
         assert!(a.len() == 2 && b.len() == 2, "the other node goes on");
-        let later: Vec<&Seen> = a.iter().chain(&b).filter(|seen| seen.header("range").is_some()).collect();
+        let later: Vec<&RecordedRequest> = a.iter().chain(&b).filter(|seen| seen.header("range").is_some()).collect();
         assert_eq!(later.len(), 3);
         assert!(later.iter().all(|seen| seen.header("if-match") == Some("\"1-1\"")));
     }
 }
 
 #[tokio::test]
-async fn a_node_that_knows_no_ranges_is_read_from_its_start() {
+async fn download_restarts_if_the_node_ignores_ranges() {
     let content = content(50_000);
     let whole = content.clone();
-    let node = Node::start(move |number, _| {
+    let node = ScriptedNode::start(move |number, _| {
         let headers = [("etag", etag(1, 1)), ("content-length", whole.len().to_string())];
         match number {
-            0 => Play::broken_body(200, &headers, &whole[..20_000]),
-            _ => Play::with(200, &headers, whole.clone()),
+            0 => ScriptedAction::broken_body(200, &headers, &whole[..20_000]),
+            _ => ScriptedAction::with(200, &headers, whole.clone()),
         }
     })
     .await;
@@ -323,22 +336,23 @@ async fn a_node_that_knows_no_ranges_is_read_from_its_start() {
 }
 
 #[tokio::test]
-async fn other_bytes_than_the_digest_says_are_an_error() {
-    let node =
-        Node::start(|_, _| Play::with(200, &[("etag", etag(1, 1)), ("repr-digest", repr_digest(b"right"))], "wrong"))
-            .await;
+async fn digest_mismatch_is_an_error() {
+    let node = ScriptedNode::start(|_, _| {
+        ScriptedAction::with(200, &[("etag", etag(1, 1)), ("repr-digest", repr_digest(b"right"))], "wrong")
+    })
+    .await;
     let error = directory(&[&node.url])
         .read(&path("/a"), &ReadOptions::default(), &mut Vec::new())
         .await
         .expect_err("other bytes");
-    assert!(matches!(error.kind(), ErrorKind::Local(std::io::ErrorKind::InvalidData)), "{error:?}");
+    assert!(matches!(error.kind(), ClientErrorKind::Local(std::io::ErrorKind::InvalidData)), "{error:?}");
 }
 
 #[tokio::test]
 async fn a_file_that_is_replaced_in_mid_download_is_not_put_together_from_two() {
-    let node = Node::start(|number, _| match number {
-        0 => Play::broken_body(200, &[("etag", etag(1, 1)), ("content-length", "10".into())], b"12345"),
-        _ => Play::problem(Code::VersionConflict),
+    let node = ScriptedNode::start(|number, _| match number {
+        0 => ScriptedAction::broken_body(200, &[("etag", etag(1, 1)), ("content-length", "10".into())], b"12345"),
+        _ => ScriptedAction::problem(Code::VersionConflict),
     })
     .await;
     let error = directory(&[&node.url])
@@ -349,10 +363,10 @@ async fn a_file_that_is_replaced_in_mid_download_is_not_put_together_from_two() 
 }
 
 #[tokio::test]
-async fn a_part_is_asked_for_as_a_range() {
-    let node = Node::start(|_, _| {
+async fn partial_read_sends_a_range() {
+    let node = ScriptedNode::start(|_, _| {
         let headers = [("etag", etag(1, 1)), ("content-range", "bytes 3-6/100".into()), ("content-length", "4".into())];
-        Play::with(206, &headers, "part")
+        ScriptedAction::with(206, &headers, "part")
     })
     .await;
     let mut got = Vec::new();
@@ -363,7 +377,7 @@ async fn a_part_is_asked_for_as_a_range() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_written_here_ends_the_download() {
+async fn local_write_error_ends_the_download() {
     struct Full;
     impl tokio::io::AsyncWrite for Full {
         fn poll_write(
@@ -386,8 +400,8 @@ async fn what_cannot_be_written_here_ends_the_download() {
             std::task::Poll::Ready(Ok(()))
         }
     }
-    let node = Node::start(serve_parts(content(1000), 1000, false)).await;
+    let node = ScriptedNode::start(serve_parts(content(1000), 1000, false)).await;
     let error = directory(&[&node.url]).read(&path("/a"), &ReadOptions::default(), &mut Full).await.expect_err("full");
-    assert!(matches!(error.kind(), ErrorKind::Local(std::io::ErrorKind::StorageFull)), "{error:?}");
+    assert!(matches!(error.kind(), ClientErrorKind::Local(std::io::ErrorKind::StorageFull)), "{error:?}");
     assert_eq!(node.seen().len(), 1);
 }

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use url::Host;
 
-use super::super::{DirectoryConfig, Oidc, S3};
-use super::Problems;
+use super::super::{DirectoryConfig, OidcSection, S3Section};
+use super::ConfigProblems;
 
 /// `others` are the process's other listen addresses.
 pub(super) fn metrics(
     listen: SocketAddr,
     token_file: Option<&Path>,
     others: &[(&str, SocketAddr)],
-    problems: &mut Problems,
+    problems: &mut ConfigProblems,
 ) {
     problems.listen("metrics.listen", listen);
     for (key, other) in others {
@@ -31,17 +31,17 @@ pub(super) fn metrics(
 }
 
 /// Requires TLS for clients on other machines, unless `insecure` is set.
-pub(super) fn users(config: &DirectoryConfig, problems: &mut Problems) {
+pub(super) fn users(config: &DirectoryConfig, problems: &mut ConfigProblems) {
     let advertise = config.node.advertise();
     let (certificate, key) = (&config.tls.certificate, &config.tls.key);
     problems.require(certificate.is_some() == key.is_some(), || {
-        let (there, missing) = if key.is_some() { ("key", "certificate") } else { ("certificate", "key") };
-        format!("`tls.{there}` is set and `tls.{missing}` is not: set both, or neither")
+        let (present, missing) = if key.is_some() { ("key", "certificate") } else { ("certificate", "key") };
+        format!("`tls.{present}` is set and `tls.{missing}` is not: set both, or neither")
     });
-    let some = certificate.is_some() || key.is_some();
+    let has_tls = certificate.is_some() || key.is_some();
     for (key, listen) in [("node.listen", Some(config.node.listen)), ("s3.listen", config.s3.listen)] {
         let Some(listen) = listen else { continue };
-        problems.require(some || config.insecure || listen.ip().to_canonical().is_loopback(), || {
+        problems.require(has_tls || config.insecure || listen.ip().to_canonical().is_loopback(), || {
             format!(
                 "`{key}` is {listen}, which other machines can reach, and TLS is not configured: passwords and files \
                  would be sent unencrypted. Set `tls.certificate` and `tls.key` under [tls]; or, behind a proxy that \
@@ -49,13 +49,13 @@ pub(super) fn users(config: &DirectoryConfig, problems: &mut Problems) {
             )
         });
     }
-    problems.require(!some || advertise.is_https(), || {
+    problems.require(!has_tls || advertise.is_https(), || {
         format!("`node.advertise` is {advertise}, but `tls.certificate` is set: write it as https://")
     });
 }
 
 /// `taken` are the process's other listen addresses.
-pub(super) fn s3(config: &S3, taken: &[(&str, SocketAddr)], problems: &mut Problems) {
+pub(super) fn s3(config: &S3Section, taken: &[(&str, SocketAddr)], problems: &mut ConfigProblems) {
     if let Some(listen) = config.listen {
         problems.listen("s3.listen", listen);
         for (key, other) in taken {
@@ -75,19 +75,19 @@ pub(super) fn s3(config: &S3, taken: &[(&str, SocketAddr)], problems: &mut Probl
 }
 
 /// The identity provider authenticates users, so it must be reached over TLS or loopback.
-pub(super) fn oidc(config: &Oidc, problems: &mut Problems) {
+pub(super) fn oidc(config: &OidcSection, problems: &mut ConfigProblems) {
     let Some(issuer) = &config.issuer else { return };
     for problem in config.problems() {
         problems.require(false, || problem);
     }
     let url = url::Url::parse(issuer).ok().filter(|url| url.query().is_none() && url.fragment().is_none());
-    let own = |host: Option<Host<&str>>| match host {
+    let is_loopback = |host: Option<Host<&str>>| match host {
         Some(Host::Ipv4(address)) => address.is_loopback(),
         Some(Host::Ipv6(address)) => address.is_loopback(),
         Some(Host::Domain(name)) => name == "localhost",
         None => false,
     };
-    let safe = url.is_some_and(|url| url.scheme() == "https" || (url.scheme() == "http" && own(url.host())));
+    let safe = url.is_some_and(|url| url.scheme() == "https" || (url.scheme() == "http" && is_loopback(url.host())));
     problems.require(safe, || {
         format!(
             "`oidc.issuer` is \"{issuer}\": use the identity provider's issuer URL, which must start with https:// \

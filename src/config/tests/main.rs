@@ -85,14 +85,14 @@ fn refused(from: &str, to: &str) -> String {
 }
 
 #[track_caller]
-fn says(message: &str, parts: &[&str]) {
+fn assert_contains(message: &str, parts: &[&str]) {
     for part in parts {
         assert!(message.contains(part), "expected {part:?} in:\n{message}");
     }
 }
 
 #[test]
-fn the_files_of_the_design_load() {
+fn example_files_load() {
     let file = File::new(DIRECTORY);
     let config = file.directory(&[], &[]).expect("valid");
     assert_eq!(config.node.id, 1);
@@ -127,7 +127,7 @@ fn data_dirs_lists_distinct_folders_in_place_of_data_dir() {
         (r#"data_dirs = ["/a/b", "/a"]"#, "nested"),
         ("data_dirs = [\"a\"]\ndata_dir = \"b\"", "both set"),
     ] {
-        says(&with(keys).file_server(&[], &[]).expect_err(keys), &["`server.data_dirs", message]);
+        assert_contains(&with(keys).file_server(&[], &[]).expect_err(keys), &["`server.data_dirs", message]);
     }
 }
 
@@ -143,7 +143,7 @@ fn every_source_takes_the_same_sizes_durations_and_paths() {
 }
 
 #[test]
-fn what_is_advertised_follows_what_is_bound() {
+fn advertised_urls_default_to_listen_addresses() {
     let without: String =
         DIRECTORY.lines().filter(|line| !line.contains("advertise")).map(|l| format!("{l}\n")).collect();
     let config = File::new(&without).directory(&[], &[]).expect("valid");
@@ -152,7 +152,7 @@ fn what_is_advertised_follows_what_is_bound() {
 }
 
 #[test]
-fn defaults_file_environment_flags() {
+fn flags_override_environment_file_and_defaults() {
     let text = DIRECTORY.replace("interval = \"30s\"\n", "");
     let file = File::new(&text);
     let interval = |env: &[(&str, &str)], flags: &[&str]| {
@@ -196,7 +196,7 @@ fn defaults_file_environment_flags() {
 }
 
 #[test]
-fn a_bug_for_tests_has_to_be_known_by_name() {
+fn injected_bug_needs_a_known_name() {
     let (directory, server) = (File::new(DIRECTORY), File::new(FILE_SERVER));
     assert_eq!(directory.directory(&[], &[]).expect("valid").test.plant, None);
     for bug in InjectedBug::all() {
@@ -205,121 +205,154 @@ fn a_bug_for_tests_has_to_be_known_by_name() {
         assert_eq!(server.file_server(&env, &[]).expect("valid").test.plant, Some(bug));
     }
     let message = server.file_server(&[], &["test.plant=no_sleep"]).expect_err("refused");
-    says(&message, &["`test.plant`", "\"no_sleep\"", "no_log_sync"]);
+    assert_contains(&message, &["`test.plant`", "\"no_sleep\"", "no_log_sync"]);
 }
 
 #[test]
 fn unknown_keys_are_named_with_their_source_and_the_nearest_known_one() {
     let file = File::new(&DIRECTORY.replace("interval =", "intervall ="));
     let message = file.directory(&[], &[]).expect_err("refused");
-    says(
+    assert_contains(
         &message,
         &["`replication.intervall`", &file.path.display().to_string(), "did you mean `replication.interval`?"],
     );
 
     let file = File::new(DIRECTORY);
     let message = file.directory(&[("RINGMASTER__REPLICATION__COPYS", "3")], &[]).expect_err("refused");
-    says(&message, &["`replication.copys`", "RINGMASTER__REPLICATION__COPYS", "did you mean `replication.copies`?"]);
+    assert_contains(
+        &message,
+        &["`replication.copys`", "RINGMASTER__REPLICATION__COPYS", "did you mean `replication.copies`?"],
+    );
     let message = file.directory(&[], &["detection.deadafter=3s"]).expect_err("refused");
-    says(&message, &["the flag `detection.deadafter=3s`", "did you mean `detection.dead_after`?"]);
-    says(&file.directory(&[], &["copies"]).expect_err("refused"), &["`copies`", "key=value"]);
+    assert_contains(&message, &["the flag `detection.deadafter=3s`", "did you mean `detection.dead_after`?"]);
+    assert_contains(&file.directory(&[], &["copies"]).expect_err("refused"), &["`copies`", "key=value"]);
 
-    says(&refused("[replication]", "[repl]"), &["`repl.copies`", "did you mean `replication.copies`?"]);
-    says(&refused("[node]\nid", "interval = \"30s\"\n[node]\nid"), &["did you mean `replication.interval`?"]);
-    says(&refused("[http]", "[zzz]\nqqq = 1\n[http]"), &["`zzz.qqq`", "the sections are [node], [cluster]"]);
-    says(&refused("[http]", "[empty]\n[http]"), &["`empty`"]);
-    says(&refused("[http]\n", "http = 3\n"), &["`detection.http`"]);
-    says(
+    assert_contains(&refused("[replication]", "[repl]"), &["`repl.copies`", "did you mean `replication.copies`?"]);
+    assert_contains(
+        &refused("[node]\nid", "interval = \"30s\"\n[node]\nid"),
+        &["did you mean `replication.interval`?"],
+    );
+    assert_contains(&refused("[http]", "[zzz]\nqqq = 1\n[http]"), &["`zzz.qqq`", "the sections are [node], [cluster]"]);
+    assert_contains(&refused("[http]", "[empty]\n[http]"), &["`empty`"]);
+    assert_contains(&refused("[http]\n", "http = 3\n"), &["`detection.http`"]);
+    assert_contains(
         &refused("peer = \"https://127.0.0.1:4041\"", "pear = \"http://127.0.0.1:4041\""),
         &["`cluster.members", "pear`", "did you mean `peer`?"],
     );
 }
 
 #[test]
-fn every_unknown_key_is_told_at_once() {
+fn reports_all_unknown_keys_at_once() {
     let file = File::new(&DIRECTORY.replace("copies =", "copis =").replace("grace =", "grce ="));
     let error = DirectoryConfig::load(&file.path, Vec::new(), &[]).expect_err("refused");
     assert_eq!(error.lines().len(), 2, "{error}");
 }
 
 #[test]
-fn the_other_roles_file_says_so() {
+fn recognises_the_file_of_the_other_role() {
     let message = File::new(FILE_SERVER).directory(&[], &[]).expect_err("refused");
-    says(&message, &["is the configuration of a file server", "`ringmaster fileserver --config"]);
+    assert_contains(&message, &["is the configuration of a file server", "`ringmaster fileserver --config"]);
     let message = File::new(DIRECTORY).file_server(&[], &[]).expect_err("refused");
-    says(&message, &["is the configuration of a directory node", "`ringmaster directory --config"]);
+    assert_contains(&message, &["is the configuration of a directory node", "`ringmaster directory --config"]);
     let message = File::new(FILE_SERVER).file_server(&[("RINGMASTER__NODE__ID", "1")], &[]).expect_err("refused");
-    says(&message, &["`node.id`", "RINGMASTER__NODE__ID", "is a key of a directory node"]);
+    assert_contains(&message, &["`node.id`", "RINGMASTER__NODE__ID", "is a key of a directory node"]);
 }
 
 #[test]
-fn a_file_that_cannot_be_read_or_parsed() {
+fn reports_unreadable_and_unparsable_files() {
     let missing = Path::new("/nonexistent/node.toml");
     let message = DirectoryConfig::load(missing, Vec::new(), &[]).expect_err("refused").to_string();
-    says(&message, &["cannot read", "/nonexistent/node.toml", "--config"]);
-    says(&File::new("[node").directory(&[], &[]).expect_err("refused"), &["not valid TOML", "line 1"]);
+    assert_contains(&message, &["cannot read", "/nonexistent/node.toml", "--config"]);
+    assert_contains(&File::new("[node").directory(&[], &[]).expect_err("refused"), &["not valid TOML", "line 1"]);
 }
 
 #[test]
 fn missing_keys_say_where_to_put_them() {
     let message = refused("secret_file = \"cluster.secret\"\n", "");
-    says(&message, &["`cluster.secret_file` is missing", "under [cluster]", "RINGMASTER__CLUSTER__SECRET_FILE"]);
-    says(&refused("peer = \"https://127.0.0.1:4041\"\n", ""), &["cluster.members", "peer`", "is missing"]);
-    says(&File::new("").file_server(&[], &[]).expect_err("refused"), &["`server.data_dir`", "`cluster.directory`"]);
+    assert_contains(
+        &message,
+        &["`cluster.secret_file` is missing", "under [cluster]", "RINGMASTER__CLUSTER__SECRET_FILE"],
+    );
+    assert_contains(&refused("peer = \"https://127.0.0.1:4041\"\n", ""), &["cluster.members", "peer`", "is missing"]);
+    assert_contains(
+        &File::new("").file_server(&[], &[]).expect_err("refused"),
+        &["`server.data_dir`", "`cluster.directory`"],
+    );
 }
 
 #[test]
 fn values_of_the_wrong_type_say_what_is_expected() {
-    says(&refused("id = 1", "id = \"one\""), &["`node.id`", "an integer"]);
-    says(&refused("id = 1", "id = -1"), &["`node.id`", "an integer"]);
-    says(&refused("\"30s\"", "30"), &["`replication.interval`", "a duration", "\"30s\""]);
-    says(&refused("\"30s\"", "\"soon\""), &["`replication.interval`", "a duration"]);
-    says(&refused("\"127.0.0.1:3041\"", "\"127.0.0.1\""), &["`node.listen`", "an IP address with a port"]);
-    says(&refused("\"127.0.0.1:3041\"", "\"127.0.0.1:99999\""), &["`node.listen`", "an IP address with a port"]);
-    says(&refused("\"http://127.0.0.1:3041\"", "\"127.0.0.1:3041\""), &["`node.advertise`", "http://HOST:PORT"]);
-    says(&refused("\"http://127.0.0.1:3041\"", "\"ftp://127.0.0.1:3041\""), &["http:// or https://"]);
-    says(&refused("\"redirect\"", "\"sideways\""), &["`http.write_routing`", "\"redirect\" or \"forward\""]);
-    says(&refused("\"data/directory-1\"", "\"\""), &["`node.data_dir`", "empty"]);
-    says(&refused("[http]", "[limits]\nmax_file_bytes = \"1 parsec\"\n[http]"), &["`limits.max_file_bytes`", "1GiB"]);
+    assert_contains(&refused("id = 1", "id = \"one\""), &["`node.id`", "an integer"]);
+    assert_contains(&refused("id = 1", "id = -1"), &["`node.id`", "an integer"]);
+    assert_contains(&refused("\"30s\"", "30"), &["`replication.interval`", "a duration", "\"30s\""]);
+    assert_contains(&refused("\"30s\"", "\"soon\""), &["`replication.interval`", "a duration"]);
+    assert_contains(&refused("\"127.0.0.1:3041\"", "\"127.0.0.1\""), &["`node.listen`", "an IP address with a port"]);
+    assert_contains(
+        &refused("\"127.0.0.1:3041\"", "\"127.0.0.1:99999\""),
+        &["`node.listen`", "an IP address with a port"],
+    );
+    assert_contains(
+        &refused("\"http://127.0.0.1:3041\"", "\"127.0.0.1:3041\""),
+        &["`node.advertise`", "http://HOST:PORT"],
+    );
+    assert_contains(&refused("\"http://127.0.0.1:3041\"", "\"ftp://127.0.0.1:3041\""), &["http:// or https://"]);
+    assert_contains(&refused("\"redirect\"", "\"sideways\""), &["`http.write_routing`", "\"redirect\" or \"forward\""]);
+    assert_contains(&refused("\"data/directory-1\"", "\"\""), &["`node.data_dir`", "empty"]);
+    assert_contains(
+        &refused("[http]", "[limits]\nmax_file_bytes = \"1 parsec\"\n[http]"),
+        &["`limits.max_file_bytes`", "1GiB"],
+    );
 
     let file = File::new(DIRECTORY);
     let message = file.directory(&[("RINGMASTER__NODE__ID", "one")], &[]).expect_err("refused");
-    says(&message, &["RINGMASTER__NODE__ID", "\"one\"", "an integer"]);
+    assert_contains(&message, &["RINGMASTER__NODE__ID", "\"one\"", "an integer"]);
     let message = file.directory(&[("RINGMASTER__CLUSTER__MEMBERS", "all")], &[]).expect_err("refused");
-    says(&message, &["RINGMASTER__CLUSTER__MEMBERS", "a list of members"]);
+    assert_contains(&message, &["RINGMASTER__CLUSTER__MEMBERS", "a list of members"]);
     let message = file.directory(&[], &["replication.interval=5"]).expect_err("refused");
-    says(&message, &["the flag `replication.interval=5`", "a duration"]);
+    assert_contains(&message, &["the flag `replication.interval=5`", "a duration"]);
 }
 
 #[test]
-fn values_that_do_not_go_together() {
-    says(&refused("id = 1", "id = 0"), &["`node.id` is 0"]);
-    says(&refused("id = 1", "id = 7"), &["`node.id` is 7", "lists 1, 2", "`join = true`"]);
-    says(
+fn rejects_inconsistent_values() {
+    assert_contains(&refused("id = 1", "id = 0"), &["`node.id` is 0"]);
+    assert_contains(&refused("id = 1", "id = 7"), &["`node.id` is 7", "lists 1, 2", "`join = true`"]);
+    assert_contains(
         &refused("advertise = \"http://127.0.0.1:3041\"", "advertise = \"http://127.0.0.1:9\""),
         &["node 1 the url", "`node.advertise`"],
     );
-    says(
+    assert_contains(
         &refused("peer_advertise = \"https://127.0.0.1:4041\"", "peer_advertise = \"https://127.0.0.1:9\""),
         &["node 1 the peer", "`node.peer_advertise`"],
     );
-    says(&refused("127.0.0.1:3041\"", "127.0.0.1:0\""), &["`node.listen`", "port 0"]);
-    says(&refused("peer_listen = \"127.0.0.1:4041\"", "peer_listen = \"127.0.0.1:3041\""), &["its own port"]);
-    says(&refused("id = 2", "id = 1"), &["id 1 twice"]);
-    says(&refused("https://127.0.0.1:4042", "https://127.0.0.1:3042"), &["127.0.0.1:3042 twice"]);
-    says(&refused("name = \"local\"", "name = \"local\"\njoin = true"), &["`cluster.join`", "list only the members"]);
-    says(&refused("name = \"local\"", "name = \"a b\""), &["`cluster.name`", "letters"]);
-    says(&refused("copies = 2", "copies = 6"), &["`replication.copies` is 6", "1 to 5"]);
-    says(&refused("[replication]", "[placement]\nhigh_water = 101\n[replication]"), &["is 101", "10 to 98"]);
-    says(&refused("copies = 2", "copies = 0"), &["`replication.copies` is 0"]);
-    says(&refused("dead_after = \"5s\"", "dead_after = \"1s\""), &["`detection.dead_after` is 1s", "heartbeat"]);
-    says(&refused("interval = \"30s\"", "interval = \"0s\""), &["`replication.interval`", "between"]);
-    says(&refused("[http]", "[raft]\nelection_min = \"100ms\"\n[http]"), &["`raft.election_min`"]);
-    says(&refused("[http]", "[raft]\nelection_max = \"300ms\"\n[http]"), &["`raft.election_max`"]);
-    says(&refused("[http]", "[raft]\nheartbeat = \"150ms\"\n[http]"), &["`raft.election_min`", "`raft.heartbeat`"]);
-    says(&refused("[http]", "[raft]\nelection_max = \"301ms\"\n[http]"), &["`raft.election_max`"]);
-    says(&refused("[http]", "[limits]\nmax_file_bytes = 0\n[http]"), &["`limits.max_file_bytes`"]);
-    says(&refused("[http]", "[log]\nlevel = \"=loud=\"\n[http]"), &["`log.level`"]);
+    assert_contains(&refused("127.0.0.1:3041\"", "127.0.0.1:0\""), &["`node.listen`", "port 0"]);
+    assert_contains(
+        &refused("peer_listen = \"127.0.0.1:4041\"", "peer_listen = \"127.0.0.1:3041\""),
+        &["its own port"],
+    );
+    assert_contains(&refused("id = 2", "id = 1"), &["id 1 twice"]);
+    assert_contains(&refused("https://127.0.0.1:4042", "https://127.0.0.1:3042"), &["127.0.0.1:3042 twice"]);
+    assert_contains(
+        &refused("name = \"local\"", "name = \"local\"\njoin = true"),
+        &["`cluster.join`", "list only the members"],
+    );
+    assert_contains(&refused("name = \"local\"", "name = \"a b\""), &["`cluster.name`", "letters"]);
+    assert_contains(&refused("copies = 2", "copies = 6"), &["`replication.copies` is 6", "1 to 5"]);
+    assert_contains(&refused("[replication]", "[placement]\nhigh_water = 101\n[replication]"), &["is 101", "10 to 98"]);
+    assert_contains(&refused("copies = 2", "copies = 0"), &["`replication.copies` is 0"]);
+    assert_contains(
+        &refused("dead_after = \"5s\"", "dead_after = \"1s\""),
+        &["`detection.dead_after` is 1s", "heartbeat"],
+    );
+    assert_contains(&refused("interval = \"30s\"", "interval = \"0s\""), &["`replication.interval`", "between"]);
+    assert_contains(&refused("[http]", "[raft]\nelection_min = \"100ms\"\n[http]"), &["`raft.election_min`"]);
+    assert_contains(&refused("[http]", "[raft]\nelection_max = \"300ms\"\n[http]"), &["`raft.election_max`"]);
+    assert_contains(
+        &refused("[http]", "[raft]\nheartbeat = \"150ms\"\n[http]"),
+        &["`raft.election_min`", "`raft.heartbeat`"],
+    );
+    assert_contains(&refused("[http]", "[raft]\nelection_max = \"301ms\"\n[http]"), &["`raft.election_max`"]);
+    assert_contains(&refused("[http]", "[limits]\nmax_file_bytes = 0\n[http]"), &["`limits.max_file_bytes`"]);
+    assert_contains(&refused("[http]", "[log]\nlevel = \"=loud=\"\n[http]"), &["`log.level`"]);
 
     let all: String = DIRECTORY
         .replacen("127.0.0.1:3041\"", "0.0.0.0:3041\"", 1)
@@ -327,20 +360,20 @@ fn values_that_do_not_go_together() {
         .filter(|line| !line.starts_with("advertise"))
         .map(|line| format!("{line}\n"))
         .collect();
-    says(
+    assert_contains(
         &File::new(&all).directory(&[], &[]).expect_err("refused"),
         &["`node.advertise`", "other machines cannot connect"],
     );
 
     let file = File::new(FILE_SERVER);
     let refused = |flag: &str| file.file_server(&[], &[flag]).expect_err("refused");
-    says(&refused("cluster.directory="), &["`cluster.directory` is empty"]);
-    says(&refused("cluster.directory=http://a:1,http://a:1/"), &["lists https://a:1 twice"]);
-    says(&refused("cluster.directory=http://127.0.0.1:3031"), &["this file server itself"]);
-    says(&refused("server.capacity=5"), &["`server.capacity`", "1MiB"]);
-    says(&refused("server.zone=a b"), &["`server.zone`"]);
-    says(&refused(&format!("server.zone={}", "a".repeat(254))), &["`server.zone`", "up to 253"]);
-    says(&refused("server.listen=127.0.0.1:0"), &["`server.listen`", "port 0"]);
+    assert_contains(&refused("cluster.directory="), &["`cluster.directory` is empty"]);
+    assert_contains(&refused("cluster.directory=http://a:1,http://a:1/"), &["lists https://a:1 twice"]);
+    assert_contains(&refused("cluster.directory=http://127.0.0.1:3031"), &["this file server itself"]);
+    assert_contains(&refused("server.capacity=5"), &["`server.capacity`", "1MiB"]);
+    assert_contains(&refused("server.zone=a b"), &["`server.zone`"]);
+    assert_contains(&refused(&format!("server.zone={}", "a".repeat(254))), &["`server.zone`", "up to 253"]);
+    assert_contains(&refused("server.listen=127.0.0.1:0"), &["`server.listen`", "port 0"]);
 }
 
 #[test]
@@ -352,7 +385,7 @@ fn a_node_may_join_a_cluster_that_does_not_list_it() {
 }
 
 #[test]
-fn metrics_are_for_this_machine_unless_there_is_a_token() {
+fn metrics_are_local_unless_a_token_is_set() {
     let (directory, server) = (File::new(DIRECTORY), File::new(FILE_SERVER));
     let listen = |flags: &[&str]| {
         let directory = directory.directory(&[], flags).map(|config| config.metrics_listen().to_string());
@@ -363,7 +396,7 @@ fn metrics_are_for_this_machine_unless_there_is_a_token() {
     assert_eq!(listen(&["node.peer_listen=127.0.0.1:3141"]).0.expect("another port"), "127.0.0.1:3241");
     let own = ["metrics.listen=[::1]:9000"];
     assert_eq!(listen(&own), (Ok("[::1]:9000".into()), Ok("[::1]:9000".into())));
-    for (address, says) in [
+    for (address, assert_contains) in [
         ("0.0.0.0:9000", "set `metrics.token_file`"),
         ("10.0.0.1:9000", "or `metrics.listen` to 127.0.0.1:9000"),
         ("[::]:9000", "set `metrics.token_file`"),
@@ -371,32 +404,35 @@ fn metrics_are_for_this_machine_unless_there_is_a_token() {
     ] {
         let flag = format!("metrics.listen={address}");
         let (directory, server) = listen(&[&flag]);
-        for said in [directory.expect_err(address), server.expect_err(address)] {
-            assert!(said.contains(says) && said.contains("metrics.listen"), "{said}");
+        for message in [directory.expect_err(address), server.expect_err(address)] {
+            assert!(message.contains(assert_contains) && message.contains("metrics.listen"), "{message}");
         }
     }
     let (directory, server) = listen(&["metrics.listen=10.0.0.1:9000", "metrics.token_file=token"]);
     assert_eq!((directory.as_deref(), server.as_deref()), (Ok("10.0.0.1:9000"), Ok("10.0.0.1:9000")));
-    let said = listen(&["metrics.listen=127.0.0.1:4041"]).0.expect_err("it is taken");
-    assert!(said.contains("`metrics.listen` and `node.peer_listen` are both 127.0.0.1:4041"), "{said}");
+    let message = listen(&["metrics.listen=127.0.0.1:4041"]).0.expect_err("it is taken");
+    assert!(message.contains("`metrics.listen` and `node.peer_listen` are both 127.0.0.1:4041"), "{message}");
 }
 
 #[test]
-fn users_of_other_machines_are_served_over_tls_unless_somebody_says_otherwise() {
+fn remote_users_need_tls_unless_insecure_is_set() {
     let directory = File::new(DIRECTORY);
     let open = ["node.listen=10.0.0.1:3041"];
     let with = |more: &[&str]| directory.directory(&[], &[&open[..], more].concat());
     let pair = ["tls.certificate=c.pem", "tls.key=k.pem"];
-    let said = with(&[]).expect_err("in clear");
-    assert!(said.contains("Set `tls.certificate` and `tls.key`") && said.contains("`insecure = true`"), "{said}");
+    let message = with(&[]).expect_err("in clear");
+    assert!(
+        message.contains("Set `tls.certificate` and `tls.key`") && message.contains("`insecure = true`"),
+        "{message}"
+    );
     assert!(with(&["insecure=true"]).expect("it is meant").tls().is_none());
     assert!(directory.directory(&[("RINGMASTER__INSECURE", "true")], &open).is_ok());
     for half in pair {
-        let said = with(&[half]).expect_err("one of two");
-        assert!(said.contains("set both, or neither"), "{said}");
+        let message = with(&[half]).expect_err("one of two");
+        assert!(message.contains("set both, or neither"), "{message}");
     }
-    let said = with(&pair).expect_err("clients would be told http");
-    assert!(said.contains("`node.advertise` is http://127.0.0.1:3041, but `tls.certificate` is set"), "{said}");
+    let message = with(&pair).expect_err("clients would be told http");
+    assert!(message.contains("`node.advertise` is http://127.0.0.1:3041, but `tls.certificate` is set"), "{message}");
     let text = DIRECTORY
         .replace("http://127.0.0.1:3041", "https://files.example")
         .replace("[node]", "insecure = false\n[node]");
@@ -413,21 +449,21 @@ fn users_of_other_machines_are_served_over_tls_unless_somebody_says_otherwise() 
 }
 
 #[test]
-fn proxies_are_addresses_and_networks_and_not_everybody() {
+fn trusted_proxies_accept_addresses_and_networks_but_no_catch_all() {
     let directory = File::new(&DIRECTORY.replace("[node]", "trusted_proxies = [\"10.0.0.5\", \"fd00::/8\"]\n[node]"));
     let config = directory.directory(&[], &[]).expect("it is right");
-    let told: Vec<String> = config.trusted_proxies.iter().map(ToString::to_string).collect();
-    assert_eq!(told, ["10.0.0.5/32", "fd00::/8"]);
+    let listed: Vec<String> = config.trusted_proxies.iter().map(ToString::to_string).collect();
+    assert_eq!(listed, ["10.0.0.5/32", "fd00::/8"]);
     let config = directory.directory(&[("RINGMASTER__TRUSTED_PROXIES", "127.0.0.1, 10.9.8.7/16")], &[]);
-    let told: Vec<String> = config.expect("it is right").trusted_proxies.iter().map(ToString::to_string).collect();
-    assert_eq!(told, ["127.0.0.1/32", "10.9.0.0/16"]);
-    for (wrong, says) in [
+    let listed: Vec<String> = config.expect("it is right").trusted_proxies.iter().map(ToString::to_string).collect();
+    assert_eq!(listed, ["127.0.0.1/32", "10.9.0.0/16"]);
+    for (wrong, assert_contains) in [
         ("localhost", "neither"),
         ("0.0.0.0/0", "every address"),
         ("::/0", "every address"),
         ("10.0.0.0/33", "neither"),
     ] {
-        let said = directory.directory(&[("RINGMASTER__TRUSTED_PROXIES", wrong)], &[]).expect_err(wrong);
-        assert!(said.contains(says) && said.contains("`trusted_proxies"), "{said}");
+        let message = directory.directory(&[("RINGMASTER__TRUSTED_PROXIES", wrong)], &[]).expect_err(wrong);
+        assert!(message.contains(assert_contains) && message.contains("`trusted_proxies"), "{message}");
     }
 }

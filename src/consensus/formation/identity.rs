@@ -7,17 +7,17 @@ use anyhow::{Context, bail};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::super::acknowledged::Acknowledged;
+use super::super::acknowledged::AckPosition;
 use super::super::files;
-use super::super::options::Member;
-use super::super::transport::KnownCluster;
-use super::lineage::{Lineage, STAGING, superseded};
+use super::super::options::ClusterMember;
+use super::super::transport::SharedClusterId;
+use super::lineage::{RecoveryLineage, STAGING, superseded_message};
 use ringmaster_domain::{ClusterId, NodeId, Schema};
-use ringmaster_platform::fs::{self, File, Space, TryLockError};
+use ringmaster_platform::fs::{self, File, FileSystemSpace, TryLockError};
 use ringmaster_platform::host;
 use ringmaster_types::Generation;
 
-pub(crate) const IDENTITY: &str = "node.json";
+pub(crate) const IDENTITY_FILE: &str = "node.json";
 /// The identity file in a file server's data directory.
 const FILE_SERVER_IDENTITY: &str = "server.json";
 const LOCK: &str = "LOCK";
@@ -27,25 +27,25 @@ const FORMAT: u32 = 1;
 const FORMAT_WITH_LINEAGE: u32 = 2;
 
 /// A directory node's data directory, locked for this process.
-pub(crate) struct DataDir {
+pub(crate) struct NodeDataDir {
     path: PathBuf,
     // Unlocked by the kernel when the file is closed, so also after a crash.
     _lock: File,
 }
 
 /// This node's identity, and the data directory that stores it.
-pub(crate) struct OwnIdentity {
-    identity: Mutex<Identity>,
+pub(crate) struct NodeIdentityStore {
+    identity: Mutex<NodeIdentity>,
     /// Shared with the transport, which puts it in every call.
-    cluster: KnownCluster,
-    home: DataDir,
+    cluster: SharedClusterId,
+    data_dir: NodeDataDir,
 }
 
-impl OwnIdentity {
+impl NodeIdentityStore {
     /// Also passes the cluster id and generation to the transport.
-    pub(crate) fn new(identity: Identity, cluster: KnownCluster, home: DataDir) -> Self {
+    pub(crate) fn new(identity: NodeIdentity, cluster: SharedClusterId, data_dir: NodeDataDir) -> Self {
         cluster.set(identity.cluster.as_ref().map(|formed| formed.id), identity.lineage.generation);
-        Self { identity: Mutex::new(identity), cluster, home }
+        Self { identity: Mutex::new(identity), cluster, data_dir }
     }
 
     pub(crate) fn cluster_id(&self) -> Option<ClusterId> {
@@ -56,7 +56,7 @@ impl OwnIdentity {
         self.cluster.generation()
     }
 
-    pub(crate) fn get(&self) -> Identity {
+    pub(crate) fn get(&self) -> NodeIdentity {
         self.identity.lock().clone()
     }
 
@@ -64,13 +64,16 @@ impl OwnIdentity {
     ///
     /// # Errors
     /// When `change` or the disk fails.
-    pub(crate) fn change(&self, change: impl FnOnce(&Identity) -> Result<Identity, String>) -> Result<(), String> {
+    pub(crate) fn change(
+        &self,
+        change: impl FnOnce(&NodeIdentity) -> Result<NodeIdentity, String>,
+    ) -> Result<(), String> {
         let mut current = self.identity.lock();
         let next = change(&current)?;
         if next == *current {
             return Ok(());
         }
-        self.home.save(&next).map_err(|error| format!("{error:#}"))?;
+        self.data_dir.save(&next).map_err(|error| format!("{error:#}"))?;
         self.cluster.set(next.cluster.as_ref().map(|formed| formed.id), next.lineage.generation);
         *current = next;
         Ok(())
@@ -78,34 +81,34 @@ impl OwnIdentity {
 
     /// The path of the data directory.
     pub(crate) fn path(&self) -> &Path {
-        self.home.path()
+        self.data_dir.path()
     }
 
     /// The total and free space of the disk, or `None` if it cannot be measured.
-    pub(crate) fn space(&self) -> Option<Space> {
+    pub(crate) fn space(&self) -> Option<FileSystemSpace> {
         fs::space(self.path()).ok()
     }
 }
 
 /// The content of `node.json`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Identity {
+pub(crate) struct NodeIdentity {
     pub node_id: NodeId,
     pub cluster_name: String,
     /// `None` until the cluster has formed.
-    pub cluster: Option<Formed>,
+    pub cluster: Option<FormedCluster>,
     /// This node was permanently removed from the cluster.
     pub removed: bool,
     /// The newest schema that this node has promised to understand. Older programs refuse the directory from then on.
     pub promised: Schema,
     /// A position that this node had acknowledged, according to a peer, but no longer had: its disk was rolled back.
-    pub owed: Option<Acknowledged>,
-    pub lineage: Lineage,
+    pub lost_ack: Option<AckPosition>,
+    pub lineage: RecoveryLineage,
 }
 
-impl Identity {
+impl NodeIdentity {
     /// The message with which a removed node stops.
-    pub(crate) fn farewell(&self) -> String {
+    pub(crate) fn removal_message(&self) -> String {
         let (id, name) = (self.node_id, &self.cluster_name);
         format!(
             "this node was removed from the cluster: {name:?} has permanently retired node id {id}. The other nodes \
@@ -117,29 +120,29 @@ impl Identity {
 
 /// The cluster that a node belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Formed {
+pub(crate) struct FormedCluster {
     pub id: ClusterId,
     /// The first members; later ones are in the replicated membership.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct IdentityFile {
+struct NodeIdentityFile {
     format: u32,
     role: String,
     node_id: u64,
     cluster_name: String,
     cluster_id: Option<String>,
     #[serde(default)]
-    members: Vec<MemberFile>,
+    members: Vec<StoredMember>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     removed: bool,
     #[serde(default = "first_schema")]
     promised_schema: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    owed: Option<Acknowledged>,
+    owed: Option<AckPosition>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    lineage: Option<Lineage>,
+    lineage: Option<RecoveryLineage>,
 }
 
 const fn first_schema() -> u64 {
@@ -148,35 +151,35 @@ const fn first_schema() -> u64 {
 
 /// A member as encoded in `node.json` and on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MemberFile {
+pub(crate) struct StoredMember {
     pub id: u64,
     pub url: String,
     pub peer: String,
 }
 
-impl From<&Member> for MemberFile {
-    fn from(member: &Member) -> Self {
+impl From<&ClusterMember> for StoredMember {
+    fn from(member: &ClusterMember) -> Self {
         Self { id: member.id.0, url: member.url.clone(), peer: member.peer.clone() }
     }
 }
 
-impl From<MemberFile> for Member {
-    fn from(member: MemberFile) -> Self {
+impl From<StoredMember> for ClusterMember {
+    fn from(member: StoredMember) -> Self {
         Self { id: NodeId(member.id), url: member.url, peer: member.peer }
     }
 }
 
-impl DataDir {
+impl NodeDataDir {
     /// Creates the directory if necessary, and locks it.
     ///
     /// # Errors
     /// When another process has it, or it belongs to a file server.
-    pub(crate) fn take(path: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn acquire(path: &Path) -> anyhow::Result<Self> {
         if !host::is_simulated() {
             ringmaster_legacy::require_upgraded(path)?;
         }
         files::make_dir(path)?;
-        fs::close_folder(path)?;
+        fs::make_folder_private(path)?;
         if fs::exists(path.join(FILE_SERVER_IDENTITY)) {
             bail!(
                 "{} is the data directory of a file server: give this directory node its own data_dir",
@@ -209,7 +212,7 @@ impl DataDir {
     ///
     /// # Errors
     /// When the directory is another node's, another role's or another cluster's, or a recovery forbids the start.
-    pub(crate) fn identity(&self, node_id: NodeId, cluster_name: &str) -> anyhow::Result<Identity> {
+    pub(crate) fn identity(&self, node_id: NodeId, cluster_name: &str) -> anyhow::Result<NodeIdentity> {
         let stored = Self::stored(&self.path)?;
         let is_interrupted = match &stored {
             Some(identity) => identity.lineage.unfinished,
@@ -239,7 +242,7 @@ impl DataDir {
             );
         }
         if let Some(other) = identity.lineage.superseded_by {
-            bail!(superseded(identity.lineage.generation, other));
+            bail!(superseded_message(identity.lineage.generation, other));
         }
         Ok(identity)
     }
@@ -248,14 +251,14 @@ impl DataDir {
     ///
     /// # Errors
     /// When it cannot be read, or is another role's or a newer release's.
-    pub(crate) fn stored(dir: &Path) -> anyhow::Result<Option<Identity>> {
-        let path = dir.join(IDENTITY);
+    pub(crate) fn stored(dir: &Path) -> anyhow::Result<Option<NodeIdentity>> {
+        let path = dir.join(IDENTITY_FILE);
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
         };
-        let file: IdentityFile = serde_json::from_str(&text)
+        let file: NodeIdentityFile = serde_json::from_str(&text)
             .with_context(|| format!("{} is damaged: restore it from a backup of this directory", path.display()))?;
         if !(FORMAT..=FORMAT_WITH_LINEAGE).contains(&file.format) {
             bail!("{} has format {}: start the release that wrote it", path.display(), file.format);
@@ -276,39 +279,39 @@ impl DataDir {
             Some(text) => {
                 let id = ClusterId::parse(&text);
                 let id = id.with_context(|| format!("{}: {text:?} is not a valid cluster id", path.display()))?;
-                Some(Formed { id, members: file.members.into_iter().map(Into::into).collect() })
+                Some(FormedCluster { id, members: file.members.into_iter().map(Into::into).collect() })
             }
             None => None,
         };
-        Ok(Some(Identity {
+        Ok(Some(NodeIdentity {
             node_id,
             cluster_name: file.cluster_name,
             cluster,
             removed: file.removed,
             promised,
-            owed: file.owed,
+            lost_ack: file.owed,
             lineage: file.lineage.unwrap_or_default(),
         }))
     }
 
-    fn first_identity(&self, node_id: NodeId, cluster_name: &str) -> anyhow::Result<Identity> {
+    fn first_identity(&self, node_id: NodeId, cluster_name: &str) -> anyhow::Result<NodeIdentity> {
         // Data without an identity means that files are lost. A newly created identity could be the wrong one.
         for name in files::list_names(&self.path)? {
             if name == "raft" || name == "state" {
                 bail!(
-                    "{} has data but no {IDENTITY}: restore that file from a backup of this directory",
+                    "{} has data but no {IDENTITY_FILE}: restore that file from a backup of this directory",
                     self.path.display()
                 );
             }
         }
-        let identity = Identity {
+        let identity = NodeIdentity {
             node_id,
             cluster_name: cluster_name.to_owned(),
             cluster: None,
             removed: false,
             promised: Schema::FIRST,
-            owed: None,
-            lineage: Lineage::default(),
+            lost_ack: None,
+            lineage: RecoveryLineage::default(),
         };
         self.save(&identity)?;
         Ok(identity)
@@ -318,10 +321,10 @@ impl DataDir {
     ///
     /// # Errors
     /// When the disk fails.
-    pub(crate) fn save(&self, identity: &Identity) -> anyhow::Result<()> {
+    pub(crate) fn save(&self, identity: &NodeIdentity) -> anyhow::Result<()> {
         let cluster = identity.cluster.as_ref();
-        let lineage = Some(identity.lineage.clone()).filter(|lineage| *lineage != Lineage::default());
-        let file = IdentityFile {
+        let lineage = Some(identity.lineage.clone()).filter(|lineage| *lineage != RecoveryLineage::default());
+        let file = NodeIdentityFile {
             format: if lineage.is_some() { FORMAT_WITH_LINEAGE } else { FORMAT },
             role: ROLE.to_owned(),
             node_id: identity.node_id.0,
@@ -330,10 +333,10 @@ impl DataDir {
             members: cluster.iter().flat_map(|formed| formed.members.iter().map(Into::into)).collect(),
             removed: identity.removed,
             promised_schema: identity.promised.0,
-            owed: identity.owed,
+            owed: identity.lost_ack,
             lineage,
         };
         let text = serde_json::to_string_pretty(&file).context("cannot encode the node identity as JSON")?;
-        files::write_atomically(&self.path.join(IDENTITY), |out| writeln!(out, "{text}"))
+        files::write_atomically(&self.path.join(IDENTITY_FILE), |out| writeln!(out, "{text}"))
     }
 }

@@ -9,7 +9,7 @@ pub(crate) const STAGING: &str = "recovery.tmp";
 
 /// Part of `node.json`. It is absent there until the node takes part in a recovery or learns of one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Lineage {
+pub(crate) struct RecoveryLineage {
     pub generation: Generation,
     /// The newer or rival generation that this node has seen. If set, the node refuses to start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -22,14 +22,14 @@ pub(crate) struct Lineage {
     pub restored_from: Option<String>,
 }
 
-impl Lineage {
+impl RecoveryLineage {
     pub(crate) fn of(generation: Generation) -> Self {
         Self { generation, ..Self::default() }
     }
 }
 
 /// The message of a node of generation `own` that has met generation `other`.
-pub(crate) fn superseded(own: Generation, other: Generation) -> String {
+pub(crate) fn superseded_message(own: Generation, other: Generation) -> String {
     format!(
         "the cluster was recovered without this node: its generation is {own}, but it has seen generation {other}. The \
          node is stopping and has deleted nothing. Its data_dir may hold changes that the recovered cluster lacks. To \

@@ -19,19 +19,21 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::identity::{DataDir, Formed, IDENTITY, Identity, MemberFile, OwnIdentity};
-pub(crate) use self::lineage::{Lineage, STAGING, superseded};
-use super::options::Member;
-use super::transport::{Call, CallError, Peers, Target, decode, encode};
+pub(crate) use self::identity::{
+    FormedCluster, IDENTITY_FILE, NodeDataDir, NodeIdentity, NodeIdentityStore, StoredMember,
+};
+pub(crate) use self::lineage::{RecoveryLineage, STAGING, superseded_message};
+use super::options::ClusterMember;
+use super::transport::{PeerCallError, PeerCallKind, PeerTarget, PeerTransport, decode, encode};
 use ringmaster_domain::{ClusterId, NodeId, Schema};
 use ringmaster_types::Generation;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-pub(crate) const PAUSE: Duration = Duration::from_millis(200);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A node's description of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Hello {
+pub(crate) struct HelloResponse {
     pub node: u64,
     pub cluster_name: String,
     pub cluster_id: Option<String>,
@@ -57,10 +59,10 @@ pub(crate) struct Hello {
 
 /// Tells a node which cluster it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Form {
+pub(crate) struct FormRequest {
     pub cluster_id: String,
     pub cluster_name: String,
-    pub members: Vec<MemberFile>,
+    pub members: Vec<StoredMember>,
     /// The schema that the cluster uses, which the node promises to understand.
     pub schema: u64,
     #[serde(default)]
@@ -68,29 +70,29 @@ pub(crate) struct Form {
 }
 
 /// The settings and connections that a node needs to form a cluster.
-pub(crate) struct Forming {
+pub(crate) struct ClusterFormation {
     pub node_id: NodeId,
     pub cluster_name: String,
-    pub members: Vec<Member>,
-    pub peers: Arc<dyn Peers>,
+    pub members: Vec<ClusterMember>,
+    pub peers: Arc<dyn PeerTransport>,
 }
 
 /// The result of asking the other members for their state.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Survey {
+pub(crate) enum FormationSurvey {
     /// All members are reachable and empty, and this is the newest schema that all of them know.
     AllEmpty(Schema),
     /// A member is unreachable or not ready. The text is for the operator.
     Wait(String),
 }
 
-impl Forming {
+impl ClusterFormation {
     /// Whether this node is the one that creates the cluster.
     pub(crate) fn is_first(&self) -> bool {
         self.members.iter().map(|member| member.id).min() == Some(self.node_id)
     }
 
-    fn others(&self) -> impl Iterator<Item = &Member> {
+    fn others(&self) -> impl Iterator<Item = &ClusterMember> {
         self.members.iter().filter(|member| member.id != self.node_id)
     }
 
@@ -102,32 +104,36 @@ impl Forming {
     ///
     /// # Errors
     /// When this node must never participate. The message says what to do.
-    pub(crate) async fn ask_all(&self) -> anyhow::Result<Survey> {
-        let calls = self.others().map(|member| async move { (member, self.ask(member).await) });
+    pub(crate) async fn survey(&self) -> anyhow::Result<FormationSurvey> {
+        let calls = self.others().map(|member| async move { (member, self.request_hello(member).await) });
         let mut missing = Vec::new();
         let mut common = Schema::NEWEST;
-        for (member, answer) in futures_util::future::join_all(calls).await {
-            match answer {
+        for (member, response) in futures_util::future::join_all(calls).await {
+            match response {
                 Ok(hello) => {
                     common = common.min(Schema(hello.supports));
-                    if let Some(wait) = self.judge(member, &hello)? {
+                    if let Some(wait) = self.check_member(member, &hello)? {
                         missing.push(wait);
                     }
                 }
                 Err(error) => missing.push(format!("node {} at {}: {error}", member.id, member.peer)),
             }
         }
-        Ok(if missing.is_empty() { Survey::AllEmpty(common) } else { Survey::Wait(missing.join("; ")) })
+        Ok(if missing.is_empty() {
+            FormationSurvey::AllEmpty(common)
+        } else {
+            FormationSurvey::Wait(missing.join("; "))
+        })
     }
 
-    async fn ask(&self, member: &Member) -> Result<Hello, CallError> {
-        let target = Target { id: member.id, address: member.peer.clone() };
-        let body = self.peers.call(&target, Call::Hello, encode(&()), CALL_TIMEOUT).await?;
-        decode(&body).map_err(CallError::Broken)
+    async fn request_hello(&self, member: &ClusterMember) -> Result<HelloResponse, PeerCallError> {
+        let target = PeerTarget { id: member.id, address: member.peer.clone() };
+        let body = self.peers.call(&target, PeerCallKind::Hello, encode(&()), CALL_TIMEOUT).await?;
+        decode(&body).map_err(PeerCallError::Broken)
     }
 
     /// Returns `None` if the member is ready to form a cluster with this node, otherwise the reason to wait.
-    fn judge(&self, member: &Member, hello: &Hello) -> anyhow::Result<Option<String>> {
+    fn check_member(&self, member: &ClusterMember, hello: &HelloResponse) -> anyhow::Result<Option<String>> {
         let NodeId(own) = self.node_id;
         if hello.cluster_name != self.cluster_name {
             let (theirs, ours) = (&hello.cluster_name, &self.cluster_name);
@@ -174,8 +180,8 @@ impl Forming {
     }
 
     /// Sends the cluster's id and first schema to the other members. Returns those that have not stored them yet.
-    pub(crate) async fn tell_all(&self, id: ClusterId, schema: Schema) -> Vec<String> {
-        let form = Form {
+    pub(crate) async fn announce(&self, id: ClusterId, schema: Schema) -> Vec<String> {
+        let form = FormRequest {
             cluster_id: id.to_string(),
             cluster_name: self.cluster_name.clone(),
             members: self.members.iter().map(Into::into).collect(),
@@ -183,15 +189,15 @@ impl Forming {
             generation: Generation::ORIGINAL,
         };
         let calls = self.others().map(|member| {
-            let target = Target { id: member.id, address: member.peer.clone() };
-            let call = self.peers.call(&target, Call::Form, encode(&form), CALL_TIMEOUT);
+            let target = PeerTarget { id: member.id, address: member.peer.clone() };
+            let call = self.peers.call(&target, PeerCallKind::Form, encode(&form), CALL_TIMEOUT);
             async move { call.await.err().map(|error| format!("node {} at {}: {error}", member.id, member.peer)) }
         });
         futures_util::future::join_all(calls).await.into_iter().flatten().collect()
     }
 }
 
-pub(crate) fn listed(members: &[Member]) -> Vec<u64> {
+pub(crate) fn listed(members: &[ClusterMember]) -> Vec<u64> {
     let mut ids: Vec<u64> = members.iter().map(|member| member.id.0).collect();
     ids.sort_unstable();
     ids
@@ -201,7 +207,7 @@ pub(crate) fn listed(members: &[Member]) -> Vec<u64> {
 ///
 /// # Errors
 /// One sentence for the caller, when this node belongs to another cluster.
-pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String> {
+pub(crate) fn accept(identity: &NodeIdentity, form: FormRequest) -> Result<NodeIdentity, String> {
     let id = ClusterId::parse(&form.cluster_id).ok_or("the cluster id is invalid")?;
     if form.cluster_name != identity.cluster_name {
         return Err(format!(
@@ -215,7 +221,11 @@ pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String
         None => {
             let members = form.members.into_iter().map(Into::into).collect();
             let promised = promise(identity, Schema(form.schema))?;
-            Ok(Identity { cluster: Some(Formed { id, members }), lineage: Lineage::of(form.generation), ..promised })
+            Ok(NodeIdentity {
+                cluster: Some(FormedCluster { id, members }),
+                lineage: RecoveryLineage::of(form.generation),
+                ..promised
+            })
         }
     }
 }
@@ -224,7 +234,7 @@ pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String
 ///
 /// # Errors
 /// When this release does not support the schema.
-pub(crate) fn promise(identity: &Identity, schema: Schema) -> Result<Identity, String> {
+pub(crate) fn promise(identity: &NodeIdentity, schema: Schema) -> Result<NodeIdentity, String> {
     if schema > Schema::NEWEST {
         return Err(format!(
             "node {} runs a release that supports only schema {}, but the cluster uses schema {schema}: upgrade it to \
@@ -233,5 +243,5 @@ pub(crate) fn promise(identity: &Identity, schema: Schema) -> Result<Identity, S
             Schema::NEWEST
         ));
     }
-    Ok(Identity { promised: identity.promised.max(schema), ..identity.clone() })
+    Ok(NodeIdentity { promised: identity.promised.max(schema), ..identity.clone() })
 }

@@ -13,41 +13,41 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use tokio::time::Instant;
 
-use super::super::formation::Hello;
-use super::super::membership::{Attempt, MembershipChange, Obstacle};
+use super::super::formation::HelloResponse;
+use super::super::membership::{ChangeAttemptError, ChangeAttemptResult, MembershipChange};
 use super::super::status::MemberStatus;
-use super::super::transport::{Call, Target, decode, encode};
-use super::super::types::PeerNode;
+use super::super::transport::{PeerCallKind, PeerTarget, decode, encode};
+use super::super::types::NodeAddresses;
 use super::RaftNode;
-use super::leaders::Leader;
-use super::membership::{Task, membership, refused};
-use super::node::Node;
+use super::leaders::LeaderStatus;
+use super::membership::{MembershipTask, membership, refused};
+use super::node::ConsensusNode;
 use ringmaster_domain::NodeId;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a node without a leader logs the reason.
-const REMIND: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-impl Node {
+impl ConsensusNode {
     /// Registers this node's configured addresses with the cluster if they have changed. Called once a second.
     pub(super) fn announce_address(self: &Arc<Self>, raft: &RaftNode) {
         let members = membership(raft);
-        let own = PeerNode { url: self.settings.url.clone(), peer: self.settings.peer_url.clone() };
+        let own = NodeAddresses { url: self.settings.url.clone(), peer: self.settings.peer_url.clone() };
         let Some(known) = members.get_node(&self.id().0).filter(|known| **known != own) else { return };
         // A sole voter is about to elect itself, and no other node could make the change.
         if members.voter_ids().eq([self.id().0]) && !self.submissions.leads() {
             return;
         }
-        if self.board.moving.swap(true, Ordering::Relaxed) {
+        if self.gauges.moving.swap(true, Ordering::Relaxed) {
             return;
         }
         let change = MembershipChange::SetAddress { node: self.id().0, url: own.url.clone(), peer: own.peer.clone() };
         let others = members.nodes().filter(|(id, _)| **id != self.id().0);
-        let others: Vec<Target> =
-            others.map(|(id, node)| Target { id: NodeId(*id), address: node.peer.clone() }).collect();
+        let others: Vec<PeerTarget> =
+            others.map(|(id, node)| PeerTarget { id: NodeId(*id), address: node.peer.clone() }).collect();
         let (node, known) = (Arc::clone(self), known.clone());
         self.environment.tasks.spawn(async move {
-            match node.have_changed(&change, &others).await {
+            match node.request_change(&change, &others).await {
                 Ok(()) => tracing::info!(
                     old_url = known.url,
                     old_peer = known.peer,
@@ -55,48 +55,50 @@ impl Node {
                     peer = own.peer,
                     "registered the new addresses of this node with the cluster"
                 ),
-                Err(why) => tracing::warn!(
+                Err(reason) => tracing::warn!(
                     known_url = known.url,
                     known_peer = known.peer,
                     url = own.url,
                     peer = own.peer,
                     "the configured addresses of this node differ from those registered with the cluster, and the \
-                     update failed: {why}. Retrying"
+                     update failed: {reason}. Retrying"
                 ),
             }
-            node.board.moving.store(false, Ordering::Relaxed);
+            node.gauges.moving.store(false, Ordering::Relaxed);
         });
     }
 
     /// Copies the members' addresses from the current membership.
-    pub(super) fn learn_addresses(&self, raft: &RaftNode) {
+    pub(super) fn refresh_addresses(&self, raft: &RaftNode) {
         let members = membership(raft);
         self.addresses.set(members.nodes().map(|(id, node)| (NodeId(*id), node.peer.clone())).collect());
     }
 
     /// Sends a change to the leader. Every member is tried, because the leader may be unable to reach a node that has
     /// moved, which then knows no leader.
-    async fn have_changed(self: &Arc<Self>, change: &MembershipChange, others: &[Target]) -> Result<(), String> {
+    async fn request_change(self: &Arc<Self>, change: &MembershipChange, others: &[PeerTarget]) -> Result<(), String> {
         if self.submissions.leads() {
-            return self.change_here(change.clone()).await.map(drop).map_err(|obstacle| obstacle.to_string());
+            return self.change_locally(change.clone()).await.map(drop).map_err(|failure| failure.to_string());
         }
-        let mut why = "no other node responds".to_owned();
+        let mut reason = "no other node responds".to_owned();
         for target in others {
-            let answer = self.environment.peers.call(target, Call::Change, encode(change), TIMEOUT).await;
-            match answer.map_err(|error| error.to_string()).and_then(|body| decode::<Attempt>(&body)) {
+            let response = self.environment.peers.call(target, PeerCallKind::Change, encode(change), TIMEOUT).await;
+            match response.map_err(|error| error.to_string()).and_then(|body| decode::<ChangeAttemptResult>(&body)) {
                 Ok(Ok(_)) => return Ok(()),
-                Ok(Err(Obstacle::NotLeader(text))) if why.starts_with("no ") => why = format!("no leader: {text}"),
-                Ok(Err(Obstacle::NotLeader(_))) => {}
-                Ok(Err(obstacle)) => why = obstacle.to_string(),
-                Err(error) => why = format!("node {}: {error}", target.id),
+                Ok(Err(ChangeAttemptError::NotLeader(text))) if reason.starts_with("no ") => {
+                    reason = format!("no leader: {text}")
+                }
+                Ok(Err(ChangeAttemptError::NotLeader(_))) => {}
+                Ok(Err(failure)) => reason = failure.to_string(),
+                Err(error) => reason = format!("node {}: {error}", target.id),
             }
         }
-        Err(why)
+        Err(reason)
     }
 
     /// Describes the unreachable voters, if they prevent an election.
-    pub(super) fn missing_majority(&self, members: &[MemberStatus]) -> Option<String> {
-        if !matches!(self.leaders.leader(), Leader::Lost(_)) {
+    pub(super) fn missing_quorum(&self, members: &[MemberStatus]) -> Option<String> {
+        if !matches!(self.leaders.leader(), LeaderStatus::Lost(_)) {
             return None;
         }
         let voters: Vec<&MemberStatus> = members.iter().filter(|member| member.voter).collect();
@@ -116,20 +118,20 @@ impl Node {
     }
 
     /// Periodically logs why this node has no leader.
-    pub(super) fn remind(&self, reminded: &mut Option<Instant>) {
+    pub(super) fn log_waiting(&self, logged_at: &mut Option<Instant>) {
         let status = self.compute_status();
         let slow_disks = status.slow_disks.map(|cause| format!("a leader, but {cause}"));
-        let Some(waits) = slow_disks.or_else(|| self.missing_majority(&status.members)) else { return };
-        if reminded.is_none_or(|at| at.elapsed() > REMIND) {
+        let Some(waits) = slow_disks.or_else(|| self.missing_quorum(&status.members)) else { return };
+        if logged_at.is_none_or(|at| at.elapsed() > LOG_INTERVAL) {
             tracing::warn!(node = %self.id(), "this node is waiting for {waits}");
-            *reminded = Some(Instant::now());
+            *logged_at = Some(Instant::now());
         }
     }
 }
 
-impl Task<'_> {
+impl MembershipTask<'_> {
     /// Changes a member's addresses in the membership.
-    pub(super) async fn set_address(&self, id: u64, new: &PeerNode) -> Result<(), Obstacle> {
+    pub(super) async fn set_address(&self, id: u64, new: &NodeAddresses) -> Result<(), ChangeAttemptError> {
         let members = membership(self.raft);
         let Some(known) = members.get_node(&id) else {
             return refused(format!("there is no node {id}: see `ringmaster cluster status`"));
@@ -137,16 +139,16 @@ impl Task<'_> {
         if known == new {
             return Ok(());
         }
-        let taken = |node: &PeerNode| [&node.peer, &node.url].iter().any(|at| **at == new.peer || **at == new.url);
+        let taken = |node: &NodeAddresses| [&node.peer, &node.url].iter().any(|at| **at == new.peer || **at == new.url);
         if let Some((other, _)) = members.nodes().find(|(other, node)| **other != id && taken(node)) {
             return refused(format!(
                 "node {other} already uses that address: each node needs its own addresses. To swap the addresses of \
                  two nodes, first move one of them to a third address"
             ));
         }
-        let target = Target { id: NodeId(id), address: new.peer.clone() };
-        let hello: Hello = self.ask(&target, Call::Hello, encode(&())).await.map_err(|obstacle| match obstacle {
-            Obstacle::Refused(text) => Obstacle::Refused(format!(
+        let target = PeerTarget { id: NodeId(id), address: new.peer.clone() };
+        let hello: HelloResponse = self.call(&target, PeerCallKind::Hello, encode(&())).await.map_err(|failure| match failure {
+            ChangeAttemptError::Refused(text) => ChangeAttemptError::Refused(format!(
                 "node {id} must be running at its new address first ({text}): set the address in its configuration and \
                  start it; it then updates the cluster automatically"
             )),
@@ -172,7 +174,7 @@ impl Task<'_> {
             self.raft.change_membership(ChangeMembers::SetNodes(node), true)
         };
         self.commit("the address change", moved).await?;
-        self.node.learn_addresses(self.raft);
+        self.node.refresh_addresses(self.raft);
         Ok(())
     }
 }

@@ -15,38 +15,38 @@ use openraft::raft::ClientWriteResult;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::super::status::CORRUPT_STATE;
-use super::super::types::{Blob, Callback, LeaderId, TypeConfig};
+use super::super::types::{CallbackResponder, LeaderId, TypeConfig, WireBytes};
 use super::RaftNode;
-use super::node::Node;
+use super::node::ConsensusNode;
 use super::propose::MAX_PROPOSAL_BYTES;
-use super::submission::{ProposeOutcome, Submission};
+use super::submission::{ProposeOutcome, QueuedProposal};
 use ringmaster_domain::proposal::MAX_ROWS;
-use ringmaster_domain::{Fault, Overlay, Schema, Store, WallTime};
+use ringmaster_domain::{Fault, Schema, Store, StoreOverlay, WallTime};
 
 /// How long an entry in flight delays the next one. Overlapping entries are smaller, and each has a fixed cost on every
 /// node. An entry that takes longer than this is only waiting for a disk.
-const ALONE: Duration = Duration::from_millis(20);
+const OVERLAP_DELAY: Duration = Duration::from_millis(20);
 /// Maximum number of entries in flight. If the quorum is distant, they are spread over a round trip.
-const UNDER_WAY: u32 = 4;
+const MAX_IN_FLIGHT: u32 = 4;
 /// Limits of a batch, in addition to `MAX_ROWS`. The first proposal is always accepted.
 const MAX_PROPOSALS: usize = 256;
 const MAX_BYTES: usize = MAX_PROPOSAL_BYTES;
 
 /// Sends a proposal's outcome to its proposer.
-type CommandResult = oneshot::Sender<ProposeOutcome>;
+type OutcomeSender = oneshot::Sender<ProposeOutcome>;
 
 /// Proposals that go into one entry.
 #[derive(Default)]
-struct Batch {
-    proposals: Vec<Submission>,
-    answers: Vec<CommandResult>,
+struct ProposalBatch {
+    proposals: Vec<QueuedProposal>,
+    responders: Vec<OutcomeSender>,
     rows: usize,
     bytes: usize,
     schema: Schema,
 }
 
-impl Batch {
-    fn has_room_for(&self, next: &Submission) -> bool {
+impl ProposalBatch {
+    fn can_fit(&self, next: &QueuedProposal) -> bool {
         self.proposals.is_empty()
             || (self.proposals.len() < MAX_PROPOSALS
                 && self.rows + next.admitted.rows <= MAX_ROWS
@@ -55,186 +55,186 @@ impl Batch {
 
     /// Tries the proposals on a corrupt state, and refuses those that need a damaged block. Once committed, they would
     /// block all later entries. Blocks.
-    fn without_unreadable(self, node: &Node) -> Self {
+    fn without_unreadable(self, node: &ConsensusNode) -> Self {
         let (db, schema) = (node.storage.state.db(), self.schema);
         let (view, index) = (db.view(), node.storage.log.last_index().map_or(0, |last| last + 1));
         let (at, wall) = (node.cluster_time(), WallTime(node.environment.clock.agreed_ms()));
-        let mut rows = Overlay::new(&view);
+        let mut rows = StoreOverlay::new(&view);
         let mut attempt = |proposal: &[u8]| -> Result<(), Fault> {
             let entry = node.machine.stamp(at, wall, &mut std::iter::once(proposal), schema)?;
-            let mut trial = Overlay::new(&rows);
+            let mut trial = StoreOverlay::new(&rows);
             node.machine.apply(&mut trial, index, &entry)?;
             trial.into_changes().try_for_each(|(table, key, value)| match value {
                 Some(value) => rows.put(table, &key, &value),
                 None => rows.delete(table, &key),
             })
         };
-        let mut kept = Self { schema, ..Self::default() };
-        for (submission, answer) in self.proposals.into_iter().zip(self.answers) {
+        let mut readable = Self { schema, ..Self::default() };
+        for (submission, responder) in self.proposals.into_iter().zip(self.responders) {
             if let Err(fault) = attempt(&submission.proposal) {
                 let is_final = node.sound_members().is_empty();
                 let outcome = if is_final { ProposeOutcome::Refused } else { ProposeOutcome::NotLeader };
-                drop(answer.send(outcome(format!("{CORRUPT_STATE}: {fault}"))));
+                drop(responder.send(outcome(format!("{CORRUPT_STATE}: {fault}"))));
             } else {
-                kept.proposals.push(submission);
-                kept.answers.push(answer);
+                readable.proposals.push(submission);
+                readable.responders.push(responder);
             }
         }
-        kept
+        readable
     }
 
     /// Adds a proposal unless its proposer has given up. From here on, the proposer must treat a missing response as an
     /// unknown outcome.
-    fn take(&mut self, mut next: Submission) {
-        let (answer, answered) = oneshot::channel();
-        if next.taken.take().is_none_or(|taken| taken.send(answered).is_err()) {
+    fn add(&mut self, mut next: QueuedProposal) {
+        let (responder, receiver) = oneshot::channel();
+        if next.taken.take().is_none_or(|taken| taken.send(receiver).is_err()) {
             return;
         }
         self.rows += next.admitted.rows;
         self.bytes += next.proposal.len();
         self.schema = self.schema.max(next.admitted.schema);
-        self.answers.push(answer);
+        self.responders.push(responder);
         self.proposals.push(next);
     }
 }
 
 /// Waiting proposals, in order of arrival.
-struct Waiting {
-    queue: mpsc::Receiver<Submission>,
-    first: Option<Submission>,
+struct PendingProposals {
+    queue: mpsc::Receiver<QueuedProposal>,
+    first: Option<QueuedProposal>,
 }
 
-impl Waiting {
+impl PendingProposals {
     /// Waits for a proposal. Returns false if the queue is closed.
-    async fn arrives(&mut self) -> bool {
+    async fn wait(&mut self) -> bool {
         if self.first.is_none() {
             self.first = self.queue.recv().await;
         }
         self.first.is_some()
     }
 
-    fn next(&mut self) -> Option<Submission> {
+    fn next(&mut self) -> Option<QueuedProposal> {
         self.first.take().or_else(|| self.queue.try_recv().ok())
     }
 
     /// Takes as many waiting proposals as fit into one entry.
-    fn take_batch(&mut self) -> Batch {
-        let mut batch = Batch::default();
+    fn take_batch(&mut self) -> ProposalBatch {
+        let mut batch = ProposalBatch::default();
         while let Some(next) = self.next() {
-            if !batch.has_room_for(&next) {
+            if !batch.can_fit(&next) {
                 self.first = Some(next);
                 break;
             }
-            batch.take(next);
+            batch.add(next);
         }
         batch
     }
 
     /// Drops all waiting proposals, which tells their proposers that they are not in the log.
-    fn refuse(&mut self) {
+    fn refuse_all(&mut self) {
         while self.next().is_some() {}
     }
 }
 
 /// Limits the entries in flight; each holds one permit.
-struct Places {
+struct EntryPermits {
     first: Arc<Semaphore>,
     others: Arc<Semaphore>,
 }
 
-impl Places {
+impl EntryPermits {
     fn new() -> Self {
-        Self { first: Arc::new(Semaphore::new(1)), others: Arc::new(Semaphore::new(UNDER_WAY as usize - 1)) }
+        Self { first: Arc::new(Semaphore::new(1)), others: Arc::new(Semaphore::new(MAX_IN_FLIGHT as usize - 1)) }
     }
 
     /// Waits for a permit; dropping the future cancels the wait. With `is_serial`, entries do not overlap.
-    async fn take(&self, distance: Option<Duration>, is_serial: bool) -> Option<OwnedSemaphorePermit> {
-        let alone = distance.map_or(ALONE, |round_trip| round_trip / UNDER_WAY);
+    async fn acquire(&self, distance: Option<Duration>, is_serial: bool) -> Option<OwnedSemaphorePermit> {
+        let delay = distance.map_or(OVERLAP_DELAY, |round_trip| round_trip / MAX_IN_FLIGHT);
         let first = Arc::clone(&self.first).acquire_owned();
         let mut first = pin!(first);
-        if let Ok(place) = tokio::time::timeout(alone, &mut first).await {
-            return place.ok();
+        if let Ok(permit) = tokio::time::timeout(delay, &mut first).await {
+            return permit.ok();
         }
         tokio::select! {
             biased;
-            place = first => place.ok(),
-            place = Arc::clone(&self.others).acquire_owned(), if !is_serial => place.ok(),
+            permit = first => permit.ok(),
+            permit = Arc::clone(&self.others).acquire_owned(), if !is_serial => permit.ok(),
         }
     }
 }
 
 /// Stamps and submits for as long as the node runs.
-pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Receiver<Submission>) {
-    let mut waiting = Waiting { queue, first: None };
+pub(super) async fn submit_all(node: Arc<ConsensusNode>, raft: RaftNode, queue: mpsc::Receiver<QueuedProposal>) {
+    let mut pending = PendingProposals { queue, first: None };
     // Each leadership has its own permits, because entries of an earlier one may stay in flight for a long time.
-    let mut places: Option<(LeaderId, Places)> = None;
-    while waiting.arrives().await {
+    let mut permits: Option<(LeaderId, EntryPermits)> = None;
+    while pending.wait().await {
         let current = node.submissions.leadership();
         let Some(leadership) = &*current else {
-            waiting.refuse();
+            pending.refuse_all();
             continue;
         };
         let leader = leadership.leader;
-        let (_, free) = match &places {
-            Some(places) if places.0 == leader => places,
-            _ => places.insert((leader, Places::new())),
+        let (_, available) = match &permits {
+            Some(permits) if permits.0 == leader => permits,
+            _ => permits.insert((leader, EntryPermits::new())),
         };
         let is_corrupt = node.storage.state.db().is_corrupt();
-        let place = tokio::select! {
+        let permit = tokio::select! {
             biased;
-            place = free.take(node.distances.to_majority(), is_corrupt) => place,
+            permit = available.acquire(node.round_trips.to_quorum(), is_corrupt) => permit,
             () = node.submissions.published().changed_from(&current) => continue,
         };
-        let mut batch = waiting.take_batch();
+        let mut batch = pending.take_batch();
         if is_corrupt {
             batch = node.blocking(|node| Ok(batch.without_unreadable(node))).await.unwrap_or_default();
         }
-        let Batch { proposals, answers, schema, .. } = batch;
+        let ProposalBatch { proposals, responders, schema, .. } = batch;
         if proposals.is_empty() {
             continue;
         }
-        node.board.batches.observe(proposals.len() as f64);
-        // Stamps of this node's earlier leaderships must not count. One that was never committed can be ahead of the cluster's
-        // time, and a jump to it would end the locks that another leader has just granted.
+        node.gauges.batches.observe(proposals.len() as f64);
+        // Stamps of this node's earlier leaderships must not count. One that was never committed can be ahead of the
+        // cluster's time, and a jump to it would end the locks that another leader has just granted.
         let at = leadership.time(node.environment.clock.monotonic());
         let wall = WallTime(node.environment.clock.agreed_ms());
         let mut bytes = proposals.iter().map(|submission| &submission.proposal[..]);
         let entry = match node.machine.stamp(at, wall, &mut bytes, schema) {
             Ok(entry) => entry,
             Err(fault) => {
-                tell_all(answers, &ProposeOutcome::Refused(fault.0));
+                respond_all(responders, &ProposeOutcome::Refused(fault.0));
                 continue;
             }
         };
-        let responder = Callback::new(move |written| {
-            tell(answers, written);
-            drop(place);
+        let responder = CallbackResponder::new(move |written| {
+            respond(responders, written);
+            drop(permit);
         });
         // If Raft has stopped, the responders were dropped, which notifies the proposers.
-        drop(raft.write(Blob::from(entry)).with_leader(leader).responder(responder).await);
+        drop(raft.write(WireBytes::from(entry)).with_leader(leader).responder(responder).await);
     }
 }
 
 /// Sends the outcome of an entry to each of its proposers.
-fn tell(answers: Vec<CommandResult>, written: ClientWriteResult<TypeConfig>) {
+fn respond(responders: Vec<OutcomeSender>, written: ClientWriteResult<TypeConfig>) {
     match written {
         Ok(response) => {
-            for (answer, told) in answers.into_iter().zip(response.data) {
+            for (responder, result) in responders.into_iter().zip(response.data) {
                 // The proposer may have given up.
-                drop(answer.send(ProposeOutcome::Answer(told.0)));
+                drop(responder.send(ProposeOutcome::Applied(result.0)));
             }
         }
         // This error occurs before the entry is appended.
         Err(ClientWriteError::ForwardToLeader(_)) => {
-            tell_all(answers, &ProposeOutcome::NotLeader("leadership has changed".into()));
+            respond_all(responders, &ProposeOutcome::NotLeader("leadership has changed".into()));
         }
         // A truncated entry may live on in another node's log and be committed by a later leader.
-        Err(error) => tell_all(answers, &ProposeOutcome::Unknown(error.to_string())),
+        Err(error) => respond_all(responders, &ProposeOutcome::Unknown(error.to_string())),
     }
 }
 
-fn tell_all(answers: Vec<CommandResult>, outcome: &ProposeOutcome) {
-    for answer in answers {
-        drop(answer.send(outcome.clone()));
+fn respond_all(responders: Vec<OutcomeSender>, outcome: &ProposeOutcome) {
+    for responder in responders {
+        drop(responder.send(outcome.clone()));
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Weak;
 
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Scope, Table};
+use ringmaster_domain::{AccessScope, Fault, ReadStore, Table};
 
 /// Wraps a view of the database, which has no request context of its own.
 pub(super) struct CancellableStore<'a> {
@@ -27,7 +27,7 @@ impl ReadStore for CancellableStore<'_> {
         self.view()?.scan(table, from, to, limit)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.view.scope()
     }
 }

@@ -6,36 +6,38 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::super::membership::{Attempt, MembershipChange, MembershipProgress, Obstacle, Stage};
+use super::super::membership::{
+    ChangeAttemptError, ChangeAttemptResult, MembershipChange, MembershipProgress, MembershipStage,
+};
 
 /// How long a result is retained for a caller whose request was interrupted.
-const COLLECTED: Duration = Duration::from_secs(5);
+const RESULT_RETENTION: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
-pub(crate) enum ChangeState {
-    Runs(MembershipProgress),
-    Ended(Attempt, Instant),
+pub(crate) enum MembershipChangeState {
+    Running(MembershipProgress),
+    Ended(ChangeAttemptResult, Instant),
 }
 
 /// A change that is running on this node, or whose result has not been fetched yet.
-struct RunningChange {
+struct TrackedMembershipChange {
     change: MembershipChange,
-    state: watch::Receiver<ChangeState>,
+    state: watch::Receiver<MembershipChangeState>,
 }
 
-impl RunningChange {
-    fn runs(&self) -> bool {
-        matches!(*self.state.borrow(), ChangeState::Runs(_))
+impl TrackedMembershipChange {
+    fn is_running(&self) -> bool {
+        matches!(*self.state.borrow(), MembershipChangeState::Running(_))
     }
 }
 
 /// Holds at most one membership change.
 #[derive(Default)]
-pub(crate) struct MembershipChanges(Mutex<Option<RunningChange>>);
+pub(crate) struct MembershipChangeSlot(Mutex<Option<TrackedMembershipChange>>);
 
-impl MembershipChanges {
+impl MembershipChangeSlot {
     pub(crate) fn is_running(&self) -> bool {
-        self.slot().as_ref().is_some_and(RunningChange::runs)
+        self.slot().as_ref().is_some_and(TrackedMembershipChange::is_running)
     }
 
     /// Returns a receiver for the change's state. For a new change, also returns the sender for the task that must run
@@ -46,21 +48,24 @@ impl MembershipChanges {
     pub(crate) fn begin(
         &self,
         change: &MembershipChange,
-    ) -> Result<(watch::Receiver<ChangeState>, Option<watch::Sender<ChangeState>>), Obstacle> {
+    ) -> Result<
+        (watch::Receiver<MembershipChangeState>, Option<watch::Sender<MembershipChangeState>>),
+        ChangeAttemptError,
+    > {
         let mut slot = self.slot();
         if let Some(running) = slot.as_ref() {
             // A stored result is for a retry, not for an identical request made much later.
             let fresh = match *running.state.borrow() {
-                ChangeState::Runs(_) => true,
-                ChangeState::Ended(_, at) => {
-                    at.elapsed() < COLLECTED && !matches!(change, MembershipChange::Transfer { .. })
+                MembershipChangeState::Running(_) => true,
+                MembershipChangeState::Ended(_, at) => {
+                    at.elapsed() < RESULT_RETENTION && !matches!(change, MembershipChange::Transfer { .. })
                 }
             };
             if running.change == *change && fresh {
                 return Ok((running.state.clone(), None));
             }
-            if running.runs() {
-                return Err(Obstacle::Busy(format!(
+            if running.is_running() {
+                return Err(ChangeAttemptError::Busy(format!(
                     "the cluster is currently {}, and allows one change at a time: try again when that has finished",
                     running.change
                 )));
@@ -68,24 +73,26 @@ impl MembershipChanges {
         }
         let first = match change {
             MembershipChange::Add { node, .. } | MembershipChange::Join { node, .. } => {
-                MembershipProgress::at(*node, Stage::Greeting)
+                MembershipProgress::at(*node, MembershipStage::Greeting)
             }
-            MembershipChange::SetAddress { node, .. } => MembershipProgress::at(*node, Stage::Moving),
-            MembershipChange::Remove { node, .. } => MembershipProgress::at(*node, Stage::Removing),
-            MembershipChange::Transfer { to } => MembershipProgress::at(to.unwrap_or_default(), Stage::HandingOver),
-            MembershipChange::Rise { .. } => MembershipProgress::at(0, Stage::Rising),
+            MembershipChange::SetAddress { node, .. } => MembershipProgress::at(*node, MembershipStage::Moving),
+            MembershipChange::Remove { node, .. } => MembershipProgress::at(*node, MembershipStage::Removing),
+            MembershipChange::Transfer { to } => {
+                MembershipProgress::at(to.unwrap_or_default(), MembershipStage::HandingOver)
+            }
+            MembershipChange::Rise { .. } => MembershipProgress::at(0, MembershipStage::Rising),
         };
-        let (told, state) = watch::channel(ChangeState::Runs(first));
-        *slot = Some(RunningChange { change: change.clone(), state: state.clone() });
-        Ok((state, Some(told)))
+        let (sender, state) = watch::channel(MembershipChangeState::Running(first));
+        *slot = Some(TrackedMembershipChange { change: change.clone(), state: state.clone() });
+        Ok((state, Some(sender)))
     }
 
     /// Forgets a change whose result was delivered, so that the next request starts it again.
-    pub(crate) fn collect(&self, state: &watch::Receiver<ChangeState>) {
+    pub(crate) fn clear(&self, state: &watch::Receiver<MembershipChangeState>) {
         self.slot().take_if(|running| running.state.same_channel(state));
     }
 
-    fn slot(&self) -> MutexGuard<'_, Option<RunningChange>> {
+    fn slot(&self) -> MutexGuard<'_, Option<TrackedMembershipChange>> {
         self.0.lock()
     }
 }

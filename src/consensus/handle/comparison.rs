@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
-use super::verdicts::Verdicts;
+use super::verdicts::ReplicaVerdicts;
 
 /// A process that needs more rebuilds has a lasting fault, and would fill its disk with the states that it moves aside.
-pub(super) const MOST_REBUILDS: u32 = 3;
+pub(super) const MAX_REBUILDS: u32 = 3;
 
 /// The state of the replica comparison, and of rebuilding this node's replica.
 #[derive(Debug, Default)]
-pub(crate) struct Comparison {
+pub(crate) struct ReplicaComparison {
     /// The generation of the state that `verdicts` and `rebuild` are about.
     pub generation: u64,
-    pub verdicts: Verdicts,
-    pub rebuild: Rebuild,
+    pub verdicts: ReplicaVerdicts,
+    pub rebuild: RebuildProgress,
     /// Why safe mode must be entered, until the cluster has committed that.
     pub alarm: Option<String>,
     /// Disagreements that this process has found.
@@ -32,7 +32,7 @@ pub(crate) struct Comparison {
     pub sending_to: BTreeSet<u64>,
 }
 
-impl Comparison {
+impl ReplicaComparison {
     /// Logs a disagreement and requests safe mode.
     pub(super) fn raise(&mut self, detail: String) {
         tracing::error!("{detail}. Safe mode stops all deletions: see `ringmaster safe-mode status`");
@@ -43,7 +43,7 @@ impl Comparison {
 
 /// The progress of fetching a snapshot for a damaged state.
 #[derive(Debug, Default)]
-pub(crate) struct Rebuild {
+pub(crate) struct RebuildProgress {
     /// When the state was found to be corrupt.
     pub corrupt_since: Option<Instant>,
     /// The nodes that may send the snapshot.

@@ -11,34 +11,35 @@ use anyhow::{bail, ensure};
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::super::damage::Damaged;
+use super::super::damage::DamagedStoreError;
 use super::super::records::AppliedRecord;
-use super::super::snapshot::Snapshot;
-use super::super::state::Pace;
-use super::super::transport::{Call, SnapshotGuard, Target, encode};
-use super::comparison::MOST_REBUILDS;
-use super::node::Node;
-use super::peer_status::REACHABLE;
+use super::super::snapshot::RaftSnapshot;
+use super::super::state::IoMode;
+use super::super::transport::{PeerCallKind, PeerTarget, SnapshotGuard, encode};
+use super::comparison::MAX_REBUILDS;
+use super::node::ConsensusNode;
+use super::peer_status::REACHABLE_TIMEOUT;
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::{Fault, NodeId, Schema};
 
 /// How long a corrupt node looks for a sound member before it turns safe mode on. Members report once a second.
-const SEARCH: Duration = Duration::from_secs(5);
+const SOURCE_SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a node refuses further snapshots of a state that broke invariants. Each would cost a full transfer.
-const REFUSAL: Duration = Duration::from_secs(600);
+const REFUSAL_PERIOD: Duration = Duration::from_secs(600);
 
-fn mark_of(snapshot: &Snapshot) -> AppliedRecord {
+fn applied_record(snapshot: &RaftSnapshot) -> AppliedRecord {
     AppliedRecord::new(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership)
 }
 
-impl Node {
+impl ConsensusNode {
     /// The reachable members whose state can replace this node's.
     pub(super) fn sound_members(&self) -> BTreeSet<u64> {
-        let (words, purged, (_, members)) = (self.words.all(), self.storage.log.purged_index(), self.electorate());
+        let (statuses, purged, (_, members)) =
+            (self.peer_statuses.all(), self.storage.log.purged_index(), self.voters_and_peers());
         let (_, comparison) = self.comparison();
         let is_sound = |id: &u64| {
-            words.get(&NodeId(*id)).filter(|word| word.is_fresh()).is_some_and(|word| {
-                let (report, applied) = (&word.status.replica, word.status.applied_index);
+            statuses.get(&NodeId(*id)).filter(|peer| peer.is_fresh()).is_some_and(|peer| {
+                let (report, applied) = (&peer.status.replica, peer.status.applied_index);
                 !report.damaged && !report.corrupt && applied.is_some() && applied >= purged
             })
         };
@@ -46,7 +47,7 @@ impl Node {
     }
 
     /// Chooses the sources for the rebuild of a corrupt state, or asks for safe mode. To be called once a second.
-    pub(super) fn settle_corruption(self: &Arc<Self>) {
+    pub(super) fn handle_corruption(self: &Arc<Self>) {
         if !self.storage.state.db().is_corrupt() {
             return;
         }
@@ -62,16 +63,16 @@ impl Node {
         }
         let since = *comparison.rebuild.corrupt_since.get_or_insert_with(Instant::now);
         let problem = format!("the state of node {} has a checksum error", self.id());
-        if comparison.rebuilds > MOST_REBUILDS && !sources.is_empty() {
+        if comparison.rebuilds > MAX_REBUILDS && !sources.is_empty() {
             self.stopper.stop(format!(
-                "{problem}, although it was rebuilt {MOST_REBUILDS} times. Check the machine's disk and memory before you \
+                "{problem}, although it was rebuilt {MAX_REBUILDS} times. Check the machine's disk and memory before you \
                  restart this node"
             ));
         }
-        let is_reported = safe_mode::causes(&db.changing())
+        let is_reported = safe_mode::causes(&db.latest_cached())
             .is_ok_and(|causes| causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree));
         let has_safe_mode = self.storage.state.applied().schema >= Schema::SECOND;
-        if sources.is_empty() && since.elapsed() > SEARCH && has_safe_mode && !is_reported {
+        if sources.is_empty() && since.elapsed() > SOURCE_SEARCH_TIMEOUT && has_safe_mode && !is_reported {
             comparison.alarm.get_or_insert(format!("{problem}, and no other node can replace it"));
         }
         comparison.rebuild.source.take_if(|source| !sources.contains(source));
@@ -82,22 +83,23 @@ impl Node {
     ///
     /// # Errors
     /// When it must not be sent. If only the snapshot was damaged, a new one has replaced it.
-    pub(super) fn verify_outgoing(&self, snapshot: &Snapshot) -> anyhow::Result<()> {
+    pub(super) fn verify_outgoing(&self, snapshot: &RaftSnapshot) -> anyhow::Result<()> {
         let (state, db) = (&self.storage.state, self.storage.state.db());
-        let verify =
-            |it: &Snapshot| it.snapshot.verify_once(|| state.verify_checkpoint(&it.snapshot.database(), &mark_of(it)));
+        let verify = |it: &RaftSnapshot| {
+            it.snapshot.verify_once(|| state.verify_checkpoint(&it.snapshot.database(), &applied_record(it)))
+        };
         ensure!(!db.needs_rebuild(), "node {} sends no snapshot, because its state is damaged", self.id());
         let Err(error) = verify(snapshot) else { return Ok(()) };
-        if error.is::<Damaged>() {
+        if error.is::<DamagedStoreError>() {
             tracing::warn!("a snapshot of this node is not sent: {error:#}");
             // The state may no longer use the damaged file.
             let retaken = {
-                let _writer = state.lock_writer(Pace::Patient);
+                let _writer = state.lock_writer(IoMode::Blocking);
                 ensure!(state.db().number() == db.number(), "the state was replaced");
                 self.storage.snapshots.retake(&db)
             };
             if let Err(error) = retaken.and_then(|new| verify(&new)) {
-                db.note_fault(&Fault(format!("{error:#}")));
+                db.record_fault(&Fault(format!("{error:#}")));
             }
         }
         Err(error)
@@ -107,9 +109,9 @@ impl Node {
     ///
     /// # Errors
     /// When it must not be installed.
-    pub(super) fn verify_incoming(&self, from: NodeId, snapshot: &Snapshot) -> anyhow::Result<()> {
+    pub(super) fn verify_incoming(&self, from: NodeId, snapshot: &RaftSnapshot) -> anyhow::Result<()> {
         let (state, dir) = (&self.storage.state, snapshot.snapshot.database());
-        let verified = state.verify_checkpoint(&dir, &mark_of(snapshot));
+        let verified = state.verify_checkpoint(&dir, &applied_record(snapshot));
         verified.inspect_err(|error| tracing::error!("the snapshot of node {from} was not installed: {error:#}"))?;
         // With fewer than three voters, this state may be the only one that is independent of the sender's.
         let is_last_witness = snapshot.meta.last_membership.voter_ids().count() < 3
@@ -133,19 +135,19 @@ impl Node {
     /// Whether a snapshot of the state that `sender` has now was refused recently.
     pub(super) fn has_refused(&self, sender: NodeId) -> bool {
         let refused = self.comparison().1.refused;
-        refused.is_some_and(|(lineage, at)| lineage == self.lineage_of(sender) && at.elapsed() < REFUSAL)
+        refused.is_some_and(|(lineage, at)| lineage == self.lineage_of(sender) && at.elapsed() < REFUSAL_PERIOD)
     }
 
     fn lineage_of(&self, member: NodeId) -> Option<u64> {
-        self.words.all().get(&member).map(|word| word.status.replica.lineage)
+        self.peer_statuses.all().get(&member).map(|peer| peer.status.replica.lineage)
     }
 }
 
-impl SnapshotGuard for Node {
-    fn may_send(self: Arc<Self>, to: Target, snapshot: Snapshot) -> BoxFuture<'static, anyhow::Result<()>> {
+impl SnapshotGuard for ConsensusNode {
+    fn may_send(self: Arc<Self>, to: PeerTarget, snapshot: RaftSnapshot) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(async move {
             // Raft offers every new snapshot to a node that is down, and verifying one reads all of it.
-            self.environment.peers.call(&to, Call::Hello, encode(&()), REACHABLE).await?;
+            self.environment.peers.call(&to, PeerCallKind::Hello, encode(&()), REACHABLE_TIMEOUT).await?;
             self.blocking(move |node| node.verify_outgoing(&snapshot)).await
         })
     }

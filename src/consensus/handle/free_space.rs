@@ -11,101 +11,101 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::super::hooks::RarePath;
-use super::super::status::{MemberStatus, Room};
-use super::node::Node;
+use super::super::hooks::ConsensusRarePath;
+use super::super::status::{FreeSpaceLevel, MemberStatus};
+use super::node::ConsensusNode;
 
 /// The default reserve is the disk's size divided by this, within the bounds below. On a large disk, the fraction would
 /// exceed weeks of growth.
-const PART: u64 = 20;
-const LEAST: u64 = 1 << 30;
-const MOST: u64 = 16 << 30;
+const RESERVE_DIVISOR: u64 = 20;
+const MIN_RESERVE: u64 = 1 << 30;
+const MAX_RESERVE: u64 = 16 << 30;
 /// The first warning is logged when the free space falls below this multiple of the reserve.
-const EARLY: u64 = 2;
+const WARNING_FACTOR: u64 = 2;
 
 /// The bytes to keep free on a disk of this size, if no reserve is configured.
-fn floor_of(disk: u64) -> u64 {
-    (disk / PART).clamp(LEAST, MOST)
+fn default_reserve(disk: u64) -> u64 {
+    (disk / RESERVE_DIVISOR).clamp(MIN_RESERVE, MAX_RESERVE)
 }
 
-fn room(free: u64, floor: u64) -> Room {
-    if free < floor {
-        Room::Full
-    } else if free < floor.saturating_mul(EARLY) {
-        Room::Low
+fn space_level(free: u64, reserve: u64) -> FreeSpaceLevel {
+    if free < reserve {
+        FreeSpaceLevel::Full
+    } else if free < reserve.saturating_mul(WARNING_FACTOR) {
+        FreeSpaceLevel::Low
     } else {
-        Room::Ample
+        FreeSpaceLevel::Ample
     }
 }
 
-impl Node {
+impl ConsensusNode {
     /// The level of free space on this node's disk, as last measured.
-    pub(super) fn room(&self) -> Room {
-        room(self.board.disk_free.load(Ordering::Relaxed), self.board.disk_floor.load(Ordering::Relaxed))
+    pub(super) fn space_level(&self) -> FreeSpaceLevel {
+        space_level(self.gauges.disk_free.load(Ordering::Relaxed), self.gauges.disk_reserve.load(Ordering::Relaxed))
     }
 
     /// Whether only commands that free space are accepted.
     pub(super) fn is_full(&self) -> bool {
-        self.board.full.load(Ordering::Relaxed)
+        self.gauges.full.load(Ordering::Relaxed)
     }
 
     /// Lists the nodes whose disks are below their reserve, for messages.
-    pub(super) fn which_are_full(&self) -> String {
-        let status = self.board.status.borrow();
-        let full = status.members.iter().filter(|member| member.room == Room::Full);
+    pub(super) fn full_nodes(&self) -> String {
+        let status = self.gauges.status.borrow();
+        let full = status.members.iter().filter(|member| member.room == FreeSpaceLevel::Full);
         full.map(|member| format!("node {}", member.id)).collect::<Vec<_>>().join(", ")
     }
 }
 
 /// Measures this node's disk. On failure, the previous values remain.
-pub(super) fn measure(node: &Node) {
+pub(super) fn measure(node: &ConsensusNode) {
     if let Some(space) = node.identity.space() {
-        let floor = node.settings.tuning.disk_reserve.unwrap_or_else(|| floor_of(space.total));
-        node.board.disk_floor.store(floor, Ordering::Relaxed);
-        node.board.disk_free.store(space.free, Ordering::Relaxed);
+        let reserve = node.settings.tuning.disk_reserve.unwrap_or_else(|| default_reserve(space.total));
+        node.gauges.disk_reserve.store(reserve, Ordering::Relaxed);
+        node.gauges.disk_free.store(space.free, Ordering::Relaxed);
     }
 }
 
 /// Decides whether only commands that free space are accepted, and logs a change.
-pub(super) fn judge(node: &Node) {
+pub(super) fn update_full(node: &ConsensusNode) {
     let members = node.compute_status().members;
     let full = is_full(&members);
-    if node.board.full.swap(full, Ordering::Relaxed) == full {
+    if node.gauges.full.swap(full, Ordering::Relaxed) == full {
         return;
     }
-    node.board.full_changes.fetch_add(1, Ordering::Relaxed);
-    let short = members.iter().filter(|member| member.room == Room::Full).map(|member| member.id.to_string());
-    let short = short.collect::<Vec<_>>().join(", ");
+    node.gauges.full_changes.fetch_add(1, Ordering::Relaxed);
+    let nodes = members.iter().filter(|member| member.room == FreeSpaceLevel::Full).map(|member| member.id.to_string());
+    let nodes = nodes.collect::<Vec<_>>().join(", ");
     if full {
-        RarePath::DirectoryFull.reached();
+        ConsensusRarePath::DirectoryFull.reached();
         tracing::error!(
-            nodes = short,
+            nodes = nodes,
             "the directory is full: too few directory nodes are up with free disk space to form a quorum, so only \
              deletions are accepted. Delete files, or give those nodes larger disks"
         );
     } else {
         tracing::info!(
-            nodes = short,
+            nodes = nodes,
             "the directory is no longer full: a quorum of nodes has free disk space, and all writes are accepted"
         );
     }
 }
 
 /// Returns this node's level of free space, and logs it if it differs from `before`.
-pub(super) fn tell(node: &Node, before: Room) -> Room {
-    let now = node.room();
+pub(super) fn log_change(node: &ConsensusNode, before: FreeSpaceLevel) -> FreeSpaceLevel {
+    let now = node.space_level();
     let mebibytes = |bytes: &AtomicU64| bytes.load(Ordering::Relaxed) >> 20;
-    let (free, floor) = (mebibytes(&node.board.disk_free), mebibytes(&node.board.disk_floor));
+    let (free, reserve) = (mebibytes(&node.gauges.disk_free), mebibytes(&node.gauges.disk_reserve));
     let dir = node.identity.path().display();
     match now {
         _ if now == before => {}
-        Room::Ample => tracing::info!("the disk of {dir} has enough free space again: {free} MiB"),
-        Room::Low => tracing::warn!(
+        FreeSpaceLevel::Ample => tracing::info!("the disk of {dir} has enough free space again: {free} MiB"),
+        FreeSpaceLevel::Low => tracing::warn!(
             "the disk of {dir} has {free} MiB left: free some space or enlarge it. When most nodes have less than \
-             {floor} MiB, only deletions are accepted"
+             {reserve} MiB, only deletions are accepted"
         ),
-        Room::Full => tracing::error!(
-            "the disk of {dir} has {free} MiB left, less than its reserve of {floor} MiB: free some space or enlarge \
+        FreeSpaceLevel::Full => tracing::error!(
+            "the disk of {dir} has {free} MiB left, less than its reserve of {reserve} MiB: free some space or enlarge \
              it now. While most nodes are below their reserve, only deletions are accepted"
         ),
     }
@@ -115,12 +115,12 @@ pub(super) fn tell(node: &Node, before: Room) -> Room {
 /// Whether a voter is full, and the reachable voters with free space are no quorum.
 pub(super) fn is_full(members: &[MemberStatus]) -> bool {
     let voters = || members.iter().filter(|member| member.voter);
-    let has_room = |member: &&MemberStatus| {
+    let has_space = |member: &&MemberStatus| {
         // A new leader has no reports from the other nodes yet.
-        member.room != Room::Full && (member.reachable || member.silent.is_none())
+        member.room != FreeSpaceLevel::Full && (member.reachable || member.silent.is_none())
     };
-    let full = voters().any(|member| member.room == Room::Full);
-    full && voters().filter(has_room).count() <= voters().count() / 2
+    let full = voters().any(|member| member.room == FreeSpaceLevel::Full);
+    full && voters().filter(has_space).count() <= voters().count() / 2
 }
 
 #[cfg(test)]
@@ -131,17 +131,20 @@ mod tests {
     use ringmaster_domain::NodeId;
 
     #[test]
-    fn the_floor_is_a_twentieth_of_the_disk_within_bounds() {
+    fn reserve_is_a_twentieth_of_the_disk_within_bounds() {
         let gibibytes = |number: u64| number << 30;
-        for (disk, floor) in [(4, 1), (20, 1), (100, 5), (320, 16), (10_000, 16)] {
-            assert_eq!(floor_of(gibibytes(disk)), gibibytes(floor), "{disk}");
+        for (disk, reserve) in [(4, 1), (20, 1), (100, 5), (320, 16), (10_000, 16)] {
+            assert_eq!(default_reserve(gibibytes(disk)), gibibytes(reserve), "{disk}");
         }
-        assert_eq!([5, 10, 19, 20].map(|free| room(free, 10)), [Room::Full, Room::Low, Room::Low, Room::Ample]);
+        assert_eq!(
+            [5, 10, 19, 20].map(|free| space_level(free, 10)),
+            [FreeSpaceLevel::Full, FreeSpaceLevel::Low, FreeSpaceLevel::Low, FreeSpaceLevel::Ample]
+        );
     }
 
     #[test]
-    fn a_majority_with_room_is_enough() {
-        let member = |id: u64, room: Room, silent: Option<u64>| MemberStatus {
+    fn quorum_with_free_space_is_enough() {
+        let member = |id: u64, space_level: FreeSpaceLevel, silent: Option<u64>| MemberStatus {
             id: NodeId(id),
             url: String::new(),
             peer: String::new(),
@@ -154,22 +157,28 @@ mod tests {
             snapshot_index: None,
             trouble: None,
             disk_free: None,
-            room,
+            room: space_level,
             sync: None,
             version: String::new(),
         };
         let (here, gone, unheard) = (Some(0), Some(60), None);
-        let full = |rooms: [(Room, Option<u64>); 3]| {
-            let voters = rooms.into_iter().zip(1..).map(|((room, silent), id)| member(id, room, silent));
+        let full = |rooms: [(FreeSpaceLevel, Option<u64>); 3]| {
+            let voters = rooms.into_iter().zip(1..).map(|((space_level, silent), id)| member(id, space_level, silent));
             // A learner's disk does not count.
-            is_full(&voters.chain([member(4, Room::Full, here)]).collect::<Vec<_>>())
+            is_full(&voters.chain([member(4, FreeSpaceLevel::Full, here)]).collect::<Vec<_>>())
         };
-        assert!(!full([(Room::Ample, here), (Room::Low, here), (Room::Low, here)]));
-        assert!(!full([(Room::Full, here), (Room::Low, here), (Room::Ample, here)]));
-        assert!(!full([(Room::Full, here), (Room::Ample, here), (Room::Ample, unheard)]));
-        assert!(full([(Room::Full, here), (Room::Ample, here), (Room::Full, here)]));
-        assert!(full([(Room::Full, here), (Room::Ample, here), (Room::Ample, gone)]), "nobody is left if it ends");
-        assert!(!full([(Room::Ample, here), (Room::Ample, here), (Room::Ample, gone)]));
-        assert!(!full([(Room::Ample, here), (Room::Ample, gone), (Room::Ample, gone)]), "that is another trouble");
+        assert!(!full([(FreeSpaceLevel::Ample, here), (FreeSpaceLevel::Low, here), (FreeSpaceLevel::Low, here)]));
+        assert!(!full([(FreeSpaceLevel::Full, here), (FreeSpaceLevel::Low, here), (FreeSpaceLevel::Ample, here)]));
+        assert!(!full([(FreeSpaceLevel::Full, here), (FreeSpaceLevel::Ample, here), (FreeSpaceLevel::Ample, unheard)]));
+        assert!(full([(FreeSpaceLevel::Full, here), (FreeSpaceLevel::Ample, here), (FreeSpaceLevel::Full, here)]));
+        assert!(
+            full([(FreeSpaceLevel::Full, here), (FreeSpaceLevel::Ample, here), (FreeSpaceLevel::Ample, gone)]),
+            "nobody is left if it ends"
+        );
+        assert!(!full([(FreeSpaceLevel::Ample, here), (FreeSpaceLevel::Ample, here), (FreeSpaceLevel::Ample, gone)]));
+        assert!(
+            !full([(FreeSpaceLevel::Ample, here), (FreeSpaceLevel::Ample, gone), (FreeSpaceLevel::Ample, gone)]),
+            "that is another trouble"
+        );
     }
 }

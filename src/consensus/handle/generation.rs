@@ -7,25 +7,25 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::formation::{Hello, Identity, Lineage, superseded};
-use super::super::hooks::RarePath;
-use super::super::transport::{Call, KnownCluster, Target, decode, encode};
-use super::Handle;
-use super::node::Node;
+use super::super::formation::{HelloResponse, NodeIdentity, RecoveryLineage, superseded_message};
+use super::super::hooks::ConsensusRarePath;
+use super::super::transport::{PeerCallKind, PeerTarget, SharedClusterId, decode, encode};
+use super::ConsensusHandle;
+use super::node::ConsensusNode;
 use ringmaster_domain::NodeId;
-use ringmaster_types::{Generation, Relation};
+use ringmaster_types::{Generation, GenerationRelation};
 
 /// The interval between polls. In the meantime, file servers already refuse an outdated node.
 const INTERVAL: Duration = Duration::from_secs(3);
 
-impl Handle {
+impl ConsensusHandle {
     /// The generation of the cluster that this node belongs to.
     pub fn generation(&self) -> Generation {
         self.node.identity.generation()
     }
 
     /// This node's cluster and generation, for holders that must not keep the node alive.
-    pub fn known_cluster(&self) -> KnownCluster {
+    pub fn known_cluster(&self) -> SharedClusterId {
         self.node.environment.cluster.clone()
     }
 
@@ -35,33 +35,34 @@ impl Handle {
     }
 }
 
-async fn supersede(node: &Arc<Node>, other: Generation, witness: &str) {
+async fn supersede(node: &Arc<ConsensusNode>, other: Generation, witness: &str) {
     let saver = Arc::clone(node);
     let save = move || {
         saver.identity.change(|identity| {
             let met = identity.lineage.superseded_by.into_iter().chain([other]);
-            let lineage = Lineage { superseded_by: met.max_by_key(|met| met.counter()), ..identity.lineage.clone() };
-            Ok(Identity { lineage, ..identity.clone() })
+            let lineage =
+                RecoveryLineage { superseded_by: met.max_by_key(|met| met.counter()), ..identity.lineage.clone() };
+            Ok(NodeIdentity { lineage, ..identity.clone() })
         })
     };
     // If it cannot be stored, the node meets the same witness again after its next start.
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
         tracing::warn!(%error, "cannot record that the cluster was recovered without this node");
     }
-    RarePath::NodeSuperseded.reached();
-    node.stopper.stop(format!("according to {witness}, {}", superseded(node.identity.generation(), other)));
+    ConsensusRarePath::NodeSuperseded.reached();
+    node.stopper.stop(format!("according to {witness}, {}", superseded_message(node.identity.generation(), other)));
 }
 
 /// Stops this node if `peer`, a node of the same cluster, is of a newer generation. A rival does not stop it: the file
 /// servers decide between rivals, so that a stray node cannot take down a working cluster.
-pub(super) async fn meet(node: &Arc<Node>, peer: NodeId, theirs: Generation) {
-    if theirs.relative_to(node.identity.generation()) == Relation::Newer {
+pub(super) async fn check_peer(node: &Arc<ConsensusNode>, peer: NodeId, theirs: Generation) {
+    if theirs.relative_to(node.identity.generation()) == GenerationRelation::Newer {
         supersede(node, theirs, &format!("node {peer}")).await;
     }
 }
 
 /// Asks the peers for their generation, except those that have just accepted a call and so have the same.
-pub(super) async fn ask_peers(node: &Arc<Node>) {
+pub(super) async fn poll_peers(node: &Arc<ConsensusNode>) {
     let identity = node.identity.get();
     let Some(formed) = &identity.cluster else { return };
     let listed = node.settings.members.iter().chain(&formed.members);
@@ -69,24 +70,25 @@ pub(super) async fn ask_peers(node: &Arc<Node>) {
     if let Ok((_, applied)) = node.storage.state.db().applied_state() {
         peers.extend(applied.membership().nodes().map(|(id, peer)| (NodeId(*id), peer.peer.clone())));
     }
-    let words = node.words.all();
-    peers.retain(|(id, _)| *id != node.id() && !words.get(id).is_some_and(|word| word.is_fresh()));
+    let statuses = node.peer_statuses.all();
+    peers.retain(|(id, _)| *id != node.id() && !statuses.get(id).is_some_and(|peer| peer.is_fresh()));
     let cluster_id = formed.id.to_string();
-    let questions = peers.into_iter().map(async |(id, address)| {
+    let requests = peers.into_iter().map(async |(id, address)| {
         let timeout = node.settings.tuning.election_max * 2;
-        let response = node.environment.peers.call(&Target { id, address }, Call::Hello, encode(&()), timeout).await;
-        if let Ok(Ok(hello)) = response.map(|body| decode::<Hello>(&body))
+        let response =
+            node.environment.peers.call(&PeerTarget { id, address }, PeerCallKind::Hello, encode(&()), timeout).await;
+        if let Ok(Ok(hello)) = response.map(|body| decode::<HelloResponse>(&body))
             && hello.cluster_id.as_ref() == Some(&cluster_id)
         {
-            meet(node, id, hello.generation).await;
+            check_peer(node, id, hello.generation).await;
         }
     });
-    futures_util::future::join_all(questions.collect::<Vec<_>>()).await;
+    futures_util::future::join_all(requests.collect::<Vec<_>>()).await;
 }
 
 /// Repeats [`poll_peers`] until the node stops.
-pub(super) async fn watch(node: Arc<Node>) {
+pub(super) async fn watch(node: Arc<ConsensusNode>) {
     while node.unless_stopped(tokio::time::sleep(INTERVAL)).await.is_ok() {
-        ask_peers(&node).await;
+        poll_peers(&node).await;
     }
 }

@@ -7,19 +7,19 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::super::formation::Identity;
-use super::super::hooks::RarePath;
-use super::super::log::KeepLog;
+use super::super::formation::NodeIdentity;
+use super::super::hooks::ConsensusRarePath;
+use super::super::log::LogRetention;
 use super::super::role_changes::ServerMetricsReceiver;
-use super::super::status::{MemberStatus, Metrics, Role, Room, Status};
-use super::super::transport::{Call, decode, encode};
+use super::super::status::{ConsensusMetrics, ConsensusStatus, FreeSpaceLevel, MemberStatus, RaftRole};
+use super::super::transport::{PeerCallKind, decode, encode};
 use super::super::types::LogId;
 use super::RaftNode;
 use super::free_space;
-use super::growth::{Grown, SinceSnapshot};
-use super::node::Node;
-use super::peer_status::{PeerStatus, REACHABLE};
-use super::step_down::StepDown;
+use super::node::ConsensusNode;
+use super::peer_status::{PeerStatus, REACHABLE_TIMEOUT};
+use super::snapshot_trigger::{LogTotals, SnapshotTrigger};
+use super::step_down::SlowDiskMonitor;
 use ringmaster_domain::NodeId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ const MAX_LAG: u64 = 10_000;
 /// A stalled incoming snapshot is discarded after this time. A sender that retries does so within seconds.
 const STALE_TRANSFER: Duration = Duration::from_secs(60);
 
-impl Node {
+impl ConsensusNode {
     pub(crate) fn own_status(&self) -> PeerStatus {
         let metrics = self.raft_metrics();
         let metrics = metrics.as_ref();
@@ -40,16 +40,16 @@ impl Node {
             applied_index: self.storage.state.applied().index,
             committed_index: metrics.and_then(|m| index(m.local_committed).max(index(m.cluster_committed))),
             snapshot_index: index(self.storage.snapshots.current().and_then(|snapshot| snapshot.meta.last_log_id)),
-            disk_free: Some(self.board.disk_free.load(Ordering::Relaxed)),
-            room: self.room(),
+            disk_free: Some(self.gauges.disk_free.load(Ordering::Relaxed)),
+            room: self.space_level(),
             sync_us: self
                 .storage
                 .log
-                .sync_pace()
+                .sync_latency()
                 .map(|pace| u64::try_from(pace.median.as_micros()).unwrap_or(u64::MAX)),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            supports: self.machine.newest().0,
-            hears_no_majority: metrics.is_some_and(|metrics| self.leaders.leads_without_majority(metrics)),
+            supports: self.machine.newest_schema().0,
+            hears_no_majority: metrics.is_some_and(|metrics| self.leaders.leads_without_quorum(metrics)),
             cluster_time: self.submissions.leads().then(|| self.cluster_time().0),
             leads_up_to: self.storage.log.leads_up_to(self.id()),
             you_acknowledged: None,
@@ -58,33 +58,33 @@ impl Node {
         }
     }
 
-    pub(crate) fn compute_status(&self) -> Status {
+    pub(crate) fn compute_status(&self) -> ConsensusStatus {
         let metrics = self.raft_metrics();
         let own = self.own_status();
         let leader = self.leaders.known();
-        let role = metrics.as_ref().map_or(Role::Learner, |metrics| match metrics.state {
-            ServerState::Leader => Role::Leader,
-            ServerState::Follower | ServerState::Candidate => Role::Follower,
-            ServerState::Learner | ServerState::Shutdown => Role::Learner,
+        let role = metrics.as_ref().map_or(RaftRole::Learner, |metrics| match metrics.state {
+            ServerState::Leader => RaftRole::Leader,
+            ServerState::Follower | ServerState::Candidate => RaftRole::Follower,
+            ServerState::Learner | ServerState::Shutdown => RaftRole::Learner,
         });
         // A node that was just started knows of no commit until a leader tells it.
         let caught_up = metrics.as_ref().is_some_and(|metrics| {
             metrics.local_committed.is_some() && metrics.last_applied >= metrics.local_committed
         });
         // The flag stays set, because under load some committed batch is always unapplied.
-        let recovered = self.board.recovered.fetch_or(caught_up, Ordering::Relaxed) || caught_up;
+        let recovered = self.gauges.recovered.fetch_or(caught_up, Ordering::Relaxed) || caught_up;
         let lag = lag(own.committed_index, own.applied_index);
-        let doubts = metrics.as_ref().is_some_and(|metrics| self.leaders.doubts_its_majority(metrics));
-        let in_charge = leader != Some(self.id()) || (self.submissions.leads() && !doubts);
+        let doubts_quorum = metrics.as_ref().is_some_and(|metrics| self.leaders.doubts_quorum(metrics));
+        let in_charge = leader != Some(self.id()) || (self.submissions.leads() && !doubts_quorum);
         let members = self.member_statuses(&own);
         let slow_disks = self.slow_disks(&members);
         let no_leader = || match &slow_disks {
             Some(cause) => Some(format!("a leader, but {cause}")),
-            None => self.missing_majority(&members),
+            None => self.missing_quorum(&members),
         };
         let waiting_for = self.leaders.waiting_for().or_else(no_leader);
         let serves = self.stopped_message().is_none() && !own.replica.damaged;
-        Status {
+        ConsensusStatus {
             node_id: self.id(),
             cluster_id: self.identity.cluster_id(),
             cluster_name: self.settings.cluster_name.clone(),
@@ -96,7 +96,7 @@ impl Node {
             last_log_index: own.last_log_index,
             applied_index: own.applied_index,
             lag,
-            full: self.board.full.load(Ordering::Relaxed),
+            full: self.gauges.full.load(Ordering::Relaxed),
             waiting_for,
             slow_disks,
             members,
@@ -104,32 +104,35 @@ impl Node {
     }
 
     fn member_statuses(&self, own: &PeerStatus) -> Vec<MemberStatus> {
-        let words = self.words.all();
-        let statuses = words.values().map(|word| &word.status).chain([own]);
-        let committed = statuses.filter_map(|word| word.committed_index).max();
+        let peers = self.peer_statuses.all();
+        let statuses = peers.values().map(|report| &report.status).chain([own]);
+        let committed = statuses.filter_map(|report| report.committed_index).max();
         let status_of = |id: NodeId, url: &str, peer: &str, voter: bool| {
-            let heard = words.get(&id);
-            let (silent, word) = if id == self.id() {
+            let received = peers.get(&id);
+            let (silent, report) = if id == self.id() {
                 (Some(Duration::ZERO), Some(own))
             } else {
-                (heard.map(|word| word.at.elapsed()), heard.map(|word| &word.status))
+                (received.map(|report| report.at.elapsed()), received.map(|report| &report.status))
             };
             MemberStatus {
                 id,
                 url: url.to_owned(),
                 peer: peer.to_owned(),
                 voter,
-                reachable: silent.is_some_and(|silent| silent < REACHABLE),
+                reachable: silent.is_some_and(|silent| silent < REACHABLE_TIMEOUT),
                 silent,
-                last_log_index: word.and_then(|word| word.last_log_index),
-                applied_index: word.and_then(|word| word.applied_index),
-                lag: word.map(|word| lag(committed, word.applied_index)),
-                snapshot_index: word.and_then(|word| word.snapshot_index),
-                disk_free: word.and_then(|word| word.disk_free),
-                room: word.map(|word| word.room).unwrap_or_default(),
-                sync: word.and_then(|word| word.sync_us).map(Duration::from_micros),
-                version: word.map(|word| word.version.clone()).unwrap_or_default(),
-                trouble: self.words.trouble(id).or_else(|| self.replica_trouble(id, word.map(|word| &word.replica))),
+                last_log_index: report.and_then(|report| report.last_log_index),
+                applied_index: report.and_then(|report| report.applied_index),
+                lag: report.map(|report| lag(committed, report.applied_index)),
+                snapshot_index: report.and_then(|report| report.snapshot_index),
+                disk_free: report.and_then(|report| report.disk_free),
+                room: report.map(|report| report.room).unwrap_or_default(),
+                sync: report.and_then(|report| report.sync_us).map(Duration::from_micros),
+                version: report.map(|report| report.version.clone()).unwrap_or_default(),
+                trouble: self
+                    .peer_statuses
+                    .error(id)
+                    .or_else(|| self.replica_error(id, report.map(|report| &report.replica))),
             }
         };
         let membership = self.raft_metrics().map(|metrics| metrics.membership_config);
@@ -157,24 +160,24 @@ impl Node {
             member.silent = None;
             member.sync = None;
         }
-        self.board.status.send_if_modified(|status| {
+        self.gauges.status.send_if_modified(|status| {
             let changed = *status != next;
             *status = next;
             changed
         });
     }
 
-    pub(crate) fn compute_metrics(&self) -> Metrics {
+    pub(crate) fn compute_metrics(&self) -> ConsensusMetrics {
         let metrics = self.raft_metrics();
         let own = self.own_status();
         let members = self.member_statuses(&own);
-        let (read_rounds, reads) = self.reads.counted();
+        let (read_rounds, reads) = self.reads.counts();
         let counts = self.journal.counts();
         let (disagreements, disagrees) = {
             let (_, comparison) = self.comparison();
             (comparison.disagreements, comparison.alarm.is_some() || comparison.verdicts.any_mismatch())
         };
-        Metrics {
+        ConsensusMetrics {
             log_syncs: self.storage.log.syncs(),
             commits: self.storage.commits.load(Ordering::Relaxed),
             is_leader: self.submissions.leads() && self.leaders.known() == Some(self.id()),
@@ -188,15 +191,15 @@ impl Node {
             snapshot_resumed: self.storage.receiver.resumed(),
             lag: lag(own.committed_index, own.applied_index),
             disk_free: own.disk_free.unwrap_or(0),
-            disk_floor: self.board.disk_floor.load(Ordering::Relaxed),
-            is_full: self.board.full.load(Ordering::Relaxed),
+            disk_floor: self.gauges.disk_reserve.load(Ordering::Relaxed),
+            is_full: self.gauges.full.load(Ordering::Relaxed),
             leader_changes: counts.changes,
             leader_losses: counts.losses,
             step_downs: counts.step_downs,
-            full_changes: self.board.full_changes.load(Ordering::Relaxed),
+            full_changes: self.gauges.full_changes.load(Ordering::Relaxed),
             members: members.len() as u64,
             unreachable: members.iter().filter(|member| !member.reachable).count() as u64,
-            in_trouble: members.iter().filter(|member| self.words.trouble(member.id).is_some()).count() as u64,
+            in_trouble: members.iter().filter(|member| self.peer_statuses.error(member.id).is_some()).count() as u64,
             disagreements,
             disagrees,
             is_damaged: own.replica.damaged || own.replica.corrupt,
@@ -213,76 +216,76 @@ fn lag(committed: Option<u64>, applied: Option<u64>) -> u64 {
 }
 
 /// Polls the other members and publishes this node's status, immediately when its role or leader changes.
-pub(super) async fn run(node: Arc<Node>, raft: RaftNode, mut server: ServerMetricsReceiver) {
+pub(super) async fn run(node: Arc<ConsensusNode>, raft: RaftNode, mut server: ServerMetricsReceiver) {
     let every = |period| {
         let mut interval = tokio::time::interval(period);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         interval
     };
-    let (mut questions, mut looks) = (every(INTERVAL), every(node.settings.tuning.heartbeat));
-    let mut upkeep = Maintenance {
-        since_snapshot: SinceSnapshot::default(),
-        step_down: StepDown::default(),
-        disk: Room::Ample,
-        reminded: None,
+    let (mut status_ticks, mut leader_checks) = (every(INTERVAL), every(node.settings.tuning.heartbeat));
+    let mut maintenance = NodeMaintenance {
+        since_snapshot: SnapshotTrigger::default(),
+        step_down: SlowDiskMonitor::default(),
+        disk: FreeSpaceLevel::Ample,
+        logged_at: None,
     };
     loop {
-        let (leader, leadership) = (node.leaders.verdict().get(), node.submissions.leadership());
+        let (leader, leadership) = (node.leaders.status().get(), node.submissions.leadership());
         // No branch is ready often enough to starve the others.
         tokio::select! {
             biased;
             changed = server.changed() => if changed.is_err() {
-                watch_health(&node, &raft);
+                check_health(&node, &raft);
                 if !node.stopper.is_closing() {
                     node.stopper.stop("consensus stopped unexpectedly: this is a bug, see the log for details");
                 }
                 node.publish_status();
                 return;
             },
-            () = node.leaders.verdict().changed_from(&leader) => {}
+            () = node.leaders.status().changed_from(&leader) => {}
             () = node.submissions.published().changed_from(&leadership) => {}
-            _ = questions.tick() => upkeep.once_a_second(&node, &raft).await,
-            _ = looks.tick() => {
-                if let Some(leader) = node.leaders.doubtful(&raft) {
+            _ = status_ticks.tick() => maintenance.once_a_second(&node, &raft).await,
+            _ = leader_checks.tick() => {
+                if let Some(leader) = node.leaders.suspect(&raft) {
                     // The leader knows sooner than this node when it loses or regains its quorum.
-                    ask(&node, leader);
+                    poll_member(&node, leader);
                 }
                 continue;
             }
         }
-        node.note_leader();
+        node.record_leader();
         node.publish_status();
     }
 }
 
 /// The state of the jobs that run once a second.
-struct Maintenance {
-    since_snapshot: SinceSnapshot,
-    step_down: StepDown,
+struct NodeMaintenance {
+    since_snapshot: SnapshotTrigger,
+    step_down: SlowDiskMonitor,
     /// The level of free space that was last logged.
-    disk: Room,
+    disk: FreeSpaceLevel,
     /// When this node last logged why it has no leader.
-    reminded: Option<tokio::time::Instant>,
+    logged_at: Option<tokio::time::Instant>,
 }
 
-impl Maintenance {
-    async fn once_a_second(&mut self, node: &Arc<Node>, raft: &RaftNode) {
+impl NodeMaintenance {
+    async fn once_a_second(&mut self, node: &Arc<ConsensusNode>, raft: &RaftNode) {
         free_space::measure(node);
-        self.disk = free_space::tell(node, self.disk);
-        free_space::judge(node);
-        ask_all(node);
-        node.settle_membership(raft);
-        node.settle_schema(raft);
-        node.settle_corruption();
-        node.settle_replicas();
-        node.settle_rebuild(raft);
-        node.learn_addresses(raft);
+        self.disk = free_space::log_change(node, self.disk);
+        free_space::update_full(node);
+        poll_all(node);
+        node.reconcile_membership(raft);
+        node.upgrade_schema_if_ready(raft);
+        node.handle_corruption();
+        node.act_on_verdicts();
+        node.drive_rebuild(raft);
+        node.refresh_addresses(raft);
         node.announce_address(raft);
-        node.remind(&mut self.reminded);
-        self.step_down.look(node, raft);
-        let forgetful = Arc::clone(node);
+        node.log_waiting(&mut self.logged_at);
+        self.step_down.check(node, raft);
+        let task_node = Arc::clone(node);
         node.environment.tasks.spawn(async move {
-            let storage = Arc::clone(&forgetful);
+            let storage = Arc::clone(&task_node);
             // This blocks: it may wait for a chunk to be synced, and delete files.
             let forget = move || {
                 let state = &storage.storage.state;
@@ -290,40 +293,44 @@ impl Maintenance {
                 storage
                     .storage
                     .receiver
-                    .forget(STALE_TRANSFER, state.applied().index.filter(|_| !state.db().needs_rebuild()));
+                    .discard_stale(STALE_TRANSFER, state.applied().index.filter(|_| !state.db().needs_rebuild()));
             };
             // This fails only if the node has stopped.
-            let _ = forgetful.environment.tasks.blocking(forget).await;
+            let _ = task_node.environment.tasks.blocking(forget).await;
         });
-        if let Some(of) = node.storage.recollections.unwritten() {
+        if let Some(acks) = node.storage.peer_acks.take_unsaved() {
             // A failed write stops the node.
-            drop(node.storage.log.write_recollections(&of));
+            drop(node.storage.log.write_peer_acks(&acks));
         }
-        let grown =
-            Grown { bytes: node.storage.log.appended_bytes(), proposals: node.storage.commits.load(Ordering::Relaxed) };
+        let totals = LogTotals {
+            bytes: node.storage.log.appended_bytes(),
+            proposals: node.storage.commits.load(Ordering::Relaxed),
+        };
         let newest = raft.metrics().borrow_watched().snapshot;
-        if self.since_snapshot.is_due(newest, grown, &node.settings.tuning) {
+        if self.since_snapshot.is_due(newest, totals, &node.settings.tuning) {
             // This fails only if Raft has stopped, which `check_health` detects.
             drop(raft.trigger().snapshot().await);
         }
         self.purge(node, raft, newest).await;
-        watch_health(node, raft);
+        check_health(node, raft);
     }
 
     /// Purges the log entries that the last snapshot covers and that need not be retained.
-    async fn purge(&self, node: &Node, raft: &RaftNode, snapshot: Option<LogId>) {
+    async fn purge(&self, node: &ConsensusNode, raft: &RaftNode, snapshot: Option<LogId>) {
         if node.storage.state.db().needs_rebuild() {
             // The rebuild applies the entries after another node's snapshot again.
             return;
         }
-        let keep = if self.disk == Room::Ample { node.settings.tuning.keep_log } else { KeepLog::NOTHING };
-        let outlived = node.storage.log.outlived(keep);
-        if self.disk == Room::Ample && node.has_open_disagreement() {
-            // A follower that lacks purged entries gets the leader's snapshot, which may replace the last correct state.
+        let keep =
+            if self.disk == FreeSpaceLevel::Ample { node.settings.tuning.keep_log } else { LogRetention::NOTHING };
+        let expired = node.storage.log.last_expired(keep);
+        if self.disk == FreeSpaceLevel::Ample && node.has_open_disagreement() {
+            // A follower that lacks purged entries gets the leader's snapshot, which may replace the last correct
+            // state.
             return;
         }
-        let upto = outlived.min(snapshot.map(|id| id.index));
-        let upto = if self.disk == Room::Ample { upto.min(node.witnessed_index()) } else { upto };
+        let upto = expired.min(snapshot.map(|id| id.index));
+        let upto = if self.disk == FreeSpaceLevel::Ample { upto.min(node.witnessed_index()) } else { upto };
         if let Some(upto) = upto.filter(|_| upto > node.storage.log.purged_index()) {
             // This fails only if Raft has stopped, which `check_health` detects.
             drop(raft.trigger().purge_log(upto).await);
@@ -331,58 +338,58 @@ impl Maintenance {
     }
 }
 
-pub(super) fn ask_all(node: &Arc<Node>) {
+pub(super) fn poll_all(node: &Arc<ConsensusNode>) {
     let Some(metrics) = node.raft_metrics() else { return };
     let ids: Vec<NodeId> = metrics.membership_config.nodes().map(|(id, _)| NodeId(*id)).collect();
     for id in ids.into_iter().filter(|id| *id != node.id()) {
-        ask(node, id);
+        poll_member(node, id);
     }
 }
 
 /// Requests a member's status in a separate task, so that an unreachable node does not delay the others.
-fn ask(node: &Arc<Node>, id: NodeId) {
+fn poll_member(node: &Arc<ConsensusNode>, id: NodeId) {
     let node = Arc::clone(node);
     node.environment.tasks.clone().spawn(async move {
         let Some(target) = node.target(id) else { return };
-        let begun = tokio::time::Instant::now();
-        let answer = node.environment.peers.call(&target, Call::Status, encode(&()), TIMEOUT).await;
-        let word = answer.map_err(|error| error.to_string()).and_then(|body| decode::<PeerStatus>(&body));
-        if let Ok(word) = word {
-            node.distances.note(id, begun.elapsed());
-            if word.you_were_removed {
-                leave_for_good(&node).await;
+        let started = tokio::time::Instant::now();
+        let response = node.environment.peers.call(&target, PeerCallKind::Status, encode(&()), TIMEOUT).await;
+        let report = response.map_err(|error| error.to_string()).and_then(|body| decode::<PeerStatus>(&body));
+        if let Ok(report) = report {
+            node.round_trips.record(id, started.elapsed());
+            if report.you_were_removed {
+                stop_permanently(&node).await;
                 return;
             }
-            if let Some(point) = word.leads_up_to {
-                node.storage.recollections.note(id, point);
+            if let Some(position) = report.leads_up_to {
+                node.storage.peer_acks.record(id, position);
             }
             // Data is stored before it is acknowledged, so this node's position must be at least the reported one.
-            if !node.compare(id, node.storage.held(), word.you_acknowledged).await {
+            if !node.verify_position(id, node.storage.stored_position(), report.you_acknowledged).await {
                 return;
             }
-            node.leaders.hear_of_majority(id, word.hears_no_majority);
-            node.compare_replica(id, &word.replica);
-            node.send_if_wanted(id, &word.replica);
-            node.words.hear(id, word);
+            node.leaders.record_quorum_report(id, report.hears_no_majority);
+            node.compare_replica(id, &report.replica);
+            node.send_if_requested(id, &report.replica);
+            node.peer_statuses.record(id, report);
         }
     });
 }
 
 /// Stops this removed node, now and at every later start.
-async fn leave_for_good(node: &Arc<Node>) {
-    let farewell = node.identity.get().farewell();
+async fn stop_permanently(node: &Arc<ConsensusNode>) {
+    let message = node.identity.get().removal_message();
     let saver = Arc::clone(node);
-    let save = move || saver.identity.change(|identity| Ok(Identity { removed: true, ..identity.clone() }));
+    let save = move || saver.identity.change(|identity| Ok(NodeIdentity { removed: true, ..identity.clone() }));
     // If the removal cannot be stored, the other nodes report it again after the next start.
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
         tracing::warn!(%error, "cannot record that this node was removed");
     }
-    RarePath::NodeRemoved.reached();
-    node.stopper.stop(farewell);
+    ConsensusRarePath::NodeRemoved.reached();
+    node.stopper.stop(message);
 }
 
 /// Ends the process when the disk or Raft itself has failed.
-fn watch_health(node: &Node, raft: &RaftNode) {
+fn check_health(node: &ConsensusNode, raft: &RaftNode) {
     for (name, errors) in
         [("raft", node.storage.log.background_errors()), ("state", node.storage.state.background_errors())]
     {

@@ -1,7 +1,7 @@
 //! Keeps a client's headers out of the log, unless `apply` asks for one. That costs another proposal.
 
 use crate::status::ProposeError;
-use ringmaster_domain::{CommandResult, PolicyHeader, Proposal, Schema, decode_answer};
+use ringmaster_domain::{CommandResult, PolicyHeader, Proposal, Schema, decode_result};
 
 /// Proposes through `send`: once, and once more for each header that a bucket policy tests.
 pub(super) async fn propose_withholding<F: Future<Output = Result<bytes::Bytes, ProposeError>>>(
@@ -14,8 +14,8 @@ pub(super) async fn propose_withholding<F: Future<Output = Result<bytes::Bytes, 
     loop {
         proposal.client = client.as_ref().map(|client| Box::new(client.disclosing(&disclosed)));
         let bytes = proposal.encode_for(schema).map_err(|fault| ProposeError::Refused(fault.0))?;
-        let answer = send(bytes).await?;
-        let result = decode_answer(&answer).map_err(|fault| ProposeError::OutcomeUnknown(fault.to_string()))?;
+        let response = send(bytes).await?;
+        let result = decode_result(&response).map_err(|fault| ProposeError::OutcomeUnknown(fault.to_string()))?;
         match result.as_ref().err().and_then(PolicyHeader::requested_by) {
             Some(header) if !disclosed.contains(&header) => disclosed.push(header),
             _ => return Ok(result),

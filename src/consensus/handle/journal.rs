@@ -10,10 +10,10 @@ use ringmaster_domain::NodeId;
 
 /// The last observed leader, and counters of leader changes.
 #[derive(Debug, Default)]
-pub(crate) struct Journal(Mutex<Pages>);
+pub(crate) struct LeadershipJournal(Mutex<LeadershipJournalState>);
 
 #[derive(Debug, Default)]
-pub(super) struct Pages {
+pub(super) struct LeadershipJournalState {
     /// The leader that this node knows, and its term.
     pub leader: Option<(NodeId, u64)>,
     /// The previous leader, and why it lost leadership.
@@ -31,17 +31,17 @@ pub(crate) struct LeaderCounts {
     pub step_downs: [u64; StepDownReason::ALL.len()],
 }
 
-impl Journal {
+impl LeadershipJournal {
     pub(crate) fn counts(&self) -> LeaderCounts {
-        self.pages().counts
+        self.lock().counts
     }
 
     /// This node is about to hand over its leadership.
-    pub(super) fn intend(&self, reason: StepDownReason) {
-        self.pages().intent = Some((reason, Instant::now()));
+    pub(super) fn expect_step_down(&self, reason: StepDownReason) {
+        self.lock().intent = Some((reason, Instant::now()));
     }
 
-    pub(super) fn pages(&self) -> MutexGuard<'_, Pages> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, LeadershipJournalState> {
         self.0.lock()
     }
 }
@@ -51,11 +51,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_reason_has_its_own_place_and_label() {
+    fn each_reason_has_a_unique_index_and_label() {
         let labels: std::collections::BTreeSet<_> = StepDownReason::ALL.iter().map(|reason| reason.label()).collect();
         assert_eq!(labels.len(), StepDownReason::ALL.len());
         for (number, reason) in StepDownReason::ALL.into_iter().enumerate() {
-            assert_eq!(reason.number(), number);
+            assert_eq!(reason.index(), number);
         }
     }
 }

@@ -10,17 +10,17 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::oneshot;
 
-use super::super::types::{Blob, Callback, LeaderId};
+use super::super::types::{CallbackResponder, LeaderId, WireBytes};
 use super::RaftNode;
-use super::node::Node;
+use super::node::ConsensusNode;
 use super::submission::Leadership;
 use ringmaster_domain::{ClusterTime, Schema, WallTime};
 
 /// The timeout for a new cluster's bootstrap command.
 const SET_UP_TIMEOUT: Duration = Duration::from_secs(2);
-const SET_UP_PAUSE: Duration = Duration::from_millis(50);
+const SET_UP_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-impl Node {
+impl ConsensusNode {
     pub(crate) fn cluster_time(&self) -> ClusterTime {
         let applied = self.storage.state.applied().time;
         let leadership = self.submissions.leadership();
@@ -28,12 +28,12 @@ impl Node {
     }
 
     pub(crate) fn estimated_time(&self) -> Option<ClusterTime> {
-        if self.submissions.leads() { Some(self.cluster_time()) } else { self.words.cluster_time() }
+        if self.submissions.leads() { Some(self.cluster_time()) } else { self.peer_statuses.cluster_time() }
     }
 }
 
 /// Begins and ends leaderships as elections go, and sets a new cluster up.
-pub(super) async fn keep(node: Arc<Node>, raft: RaftNode) {
+pub(super) async fn run(node: Arc<ConsensusNode>, raft: RaftNode) {
     let mut metrics = raft.metrics();
     loop {
         let leads = {
@@ -56,7 +56,7 @@ pub(super) async fn keep(node: Arc<Node>, raft: RaftNode) {
                 publish(leads.map(|leader| Leadership { leader, base, since: node.environment.clock.monotonic() }));
             } else {
                 publish(None);
-                tokio::time::sleep(SET_UP_PAUSE).await;
+                tokio::time::sleep(SET_UP_RETRY_DELAY).await;
                 continue;
             }
         }
@@ -68,7 +68,7 @@ pub(super) async fn keep(node: Arc<Node>, raft: RaftNode) {
 }
 
 /// Applies the bootstrap command before any other, unless it is already applied. Returns false if this attempt failed.
-async fn set_up(node: &Arc<Node>, raft: &RaftNode, leader: LeaderId) -> bool {
+async fn set_up(node: &Arc<ConsensusNode>, raft: &RaftNode, leader: LeaderId) -> bool {
     let Some(cluster) = node.identity.cluster_id() else { return false };
     let entry = {
         let (node, at) = (Arc::clone(node), node.storage.state.applied().time);
@@ -83,7 +83,7 @@ async fn set_up(node: &Arc<Node>, raft: &RaftNode, leader: LeaderId) -> bool {
             let schema = node.identity.get().promised;
             // The configured policy may use a schema that some founding member does not know.
             node.machine.admit(&first, schema)?;
-            let raises = (Schema::SECOND.0..=schema.0).map(|to| node.machine.rise(Schema(to)));
+            let raises = (Schema::SECOND.0..=schema.0).map(|to| node.machine.upgrade_proposal(Schema(to)));
             let proposals: Vec<_> = std::iter::once(first).chain(raises).collect();
             node.machine.stamp(at, wall, &mut proposals.iter().map(Vec::as_slice), schema).map(Some)
         };
@@ -100,8 +100,8 @@ async fn set_up(node: &Arc<Node>, raft: &RaftNode, leader: LeaderId) -> bool {
         Err(_) => return false,
     };
     let (written, is_written) = oneshot::channel();
-    let responder = Callback::new(|result| drop(written.send(result)));
-    let write = raft.write(Blob::from(entry)).with_leader(leader).responder(responder).await;
+    let responder = CallbackResponder::new(|result| drop(written.send(result)));
+    let write = raft.write(WireBytes::from(entry)).with_leader(leader).responder(responder).await;
     let done = write.is_ok() && matches!(tokio::time::timeout(SET_UP_TIMEOUT, is_written).await, Ok(Ok(Ok(_))));
     if done {
         tracing::info!(%cluster, "initialized a new cluster");

@@ -1,7 +1,7 @@
 //! Automatic promotion of learners.
 //!
-//! The second node of a growing cluster waits as a learner. It is promoted together with the third, or when the only voter
-//! needs a successor.
+//! The second node of a growing cluster waits as a learner. It is promoted together with the third, or when the only
+//! voter needs a successor.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,74 +11,76 @@ use openraft::membership::{RaftMembership, RaftMembershipEdit};
 use openraft::raft::Precondition;
 use openraft::{ChangeMembers, EntryPayload};
 
-use super::super::hooks::Bug;
-use super::super::membership::{MembershipChange, Obstacle};
-use super::super::types::PeerNode;
-use super::membership::{Task, membership};
-use super::node::Node;
+use super::super::hooks::ConsensusBug;
+use super::super::membership::{ChangeAttemptError, MembershipChange};
+use super::super::types::NodeAddresses;
+use super::membership::{MembershipTask, membership};
+use super::node::ConsensusNode;
 use super::{RaftNode, transfer};
 
 /// The fewest voters that survive the loss of one.
-const TOLERANT: usize = 3;
+const MIN_FAULT_TOLERANT_VOTERS: usize = 3;
 
 /// The learners that respond to this leader and have caught up, the most advanced first.
-fn ready(node: &Node, raft: &RaftNode) -> Vec<u64> {
-    let has_caught_up = |id: &u64| transfer::lacks(raft, *id).is_some_and(|entries| entries <= transfer::CAUGHT_UP);
+fn ready(node: &ConsensusNode, raft: &RaftNode) -> Vec<u64> {
+    let has_caught_up =
+        |id: &u64| transfer::lag(raft, *id).is_some_and(|entries| entries <= transfer::MAX_SUCCESSOR_LAG);
     let learners: Vec<u64> = membership(raft).non_write_voter_ids().collect();
     let mut ready: Vec<u64> =
-        learners.into_iter().filter(|id| transfer::hears(node, raft, *id) && has_caught_up(id)).collect();
-    ready.sort_by_cached_key(|id| transfer::lacks(raft, *id));
+        learners.into_iter().filter(|id| transfer::is_responsive(node, raft, *id) && has_caught_up(id)).collect();
+    ready.sort_by_cached_key(|id| transfer::lag(raft, *id));
     ready
 }
 
 /// The learners whose votes would together make a cluster of one or two voters fault-tolerant.
-fn due(node: &Node, raft: &RaftNode) -> Vec<u64> {
+fn due(node: &ConsensusNode, raft: &RaftNode) -> Vec<u64> {
     let voters = membership(raft).voter_ids().count();
-    let ready = if voters < TOLERANT { ready(node, raft) } else { Vec::new() };
-    if voters + ready.len() >= TOLERANT { ready } else { Vec::new() }
+    let ready = if voters < MIN_FAULT_TOLERANT_VOTERS { ready(node, raft) } else { Vec::new() };
+    if voters + ready.len() >= MIN_FAULT_TOLERANT_VOTERS { ready } else { Vec::new() }
 }
 
-impl Node {
+impl ConsensusNode {
     /// Covers a learner that was away when the third node joined.
     pub(super) fn promote_due_learners(self: &Arc<Self>, raft: &RaftNode) {
         let Some(&node) = due(self, raft).first() else { return };
         if let Some(known) = membership(raft).get_node(&node) {
             let change = MembershipChange::Join { node, url: known.url.clone(), peer: known.peer.clone() };
             // The result is logged, and a failure is retried with the next call.
-            drop(self.begin(change, raft.clone()));
+            drop(self.begin_change(change, raft.clone()));
         }
     }
 }
 
-impl Task<'_> {
+impl MembershipTask<'_> {
     pub(super) fn due_learners(&self) -> Vec<u64> {
         due(self.node, self.raft)
     }
 
     /// Makes voters of those of `ids` that are learners, in one change.
-    pub(super) async fn promote(&self, ids: impl IntoIterator<Item = u64>) -> Result<(), Obstacle> {
+    pub(super) async fn promote(&self, ids: impl IntoIterator<Item = u64>) -> Result<(), ChangeAttemptError> {
         let (voters, ids): (BTreeSet<u64>, BTreeSet<u64>) =
             ids.into_iter().partition(|id| transfer::is_voter(self.raft, *id));
         if ids.is_empty()
-            && (voters.is_empty() || self.membership_is_final() || Bug::AddReturnsWhileJoint.is_injected())
+            && (voters.is_empty() || self.membership_is_final() || ConsensusBug::AddReturnsWhileJoint.is_injected())
         {
             return Ok(());
         }
-        // An election may have interrupted an earlier attempt. Its node is then listed as a voter, but the cluster still
-        // needs a quorum of the old voters. Adding no id completes that change.
+        // An election may have interrupted an earlier attempt. Its node is then listed as a voter, but the cluster
+        // still needs a quorum of the old voters. Adding no id completes that change.
         self.change_voters("promoting the node to a voter", ChangeMembers::AddVoterIds(ids), true).await
     }
 
     /// Changes the voters through a joint membership. With `retain`, former voters stay as learners.
     ///
-    /// openraft alone would add or remove a single voter in one step. A node would then vanish from the membership as soon as
-    /// its removal is proposed, even if that never commits, and only rare changes would exercise the joint path.
+    /// openraft alone would add or remove a single voter in one step. A node would then vanish from the membership as
+    /// soon as its removal is proposed, even if that never commits, and only rare changes would exercise the joint
+    /// path.
     pub(super) async fn change_voters(
         &self,
         what: &str,
-        change: ChangeMembers<u64, PeerNode>,
+        change: ChangeMembers<u64, NodeAddresses>,
         retain: bool,
-    ) -> Result<(), Obstacle> {
+    ) -> Result<(), ChangeAttemptError> {
         let write = || async {
             let stored = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
             let current = stored.membership();
@@ -104,7 +106,7 @@ impl Task<'_> {
     }
 
     /// Promotes a ready learner if this leader is the only voter: `wanted`, or the most advanced one.
-    pub(super) async fn promote_successor(&self, wanted: Option<u64>) -> Result<(), Obstacle> {
+    pub(super) async fn promote_successor(&self, wanted: Option<u64>) -> Result<(), ChangeAttemptError> {
         if membership(self.raft).voter_ids().count() > 1 {
             return Ok(());
         }

@@ -17,39 +17,41 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::super::formation::{Form, Hello, MemberFile};
-use super::super::hooks::RarePath;
-use super::super::membership::{Attempt, MembershipChange, MembershipError, MembershipProgress, Obstacle, Stage};
+use super::super::formation::{FormRequest, HelloResponse, StoredMember};
+use super::super::hooks::ConsensusRarePath;
+use super::super::membership::{
+    ChangeAttemptError, ChangeAttemptResult, MembershipChange, MembershipError, MembershipProgress, MembershipStage,
+};
 use super::super::status::StepDownReason;
-use super::super::transport::{Call, CallError, Target, decode, encode};
-use super::super::types::{Membership, PeerNode, TypeConfig};
+use super::super::transport::{PeerCallError, PeerCallKind, PeerTarget, decode, encode};
+use super::super::types::{Membership, NodeAddresses, TypeConfig};
 use super::RaftNode;
-use super::changes::ChangeState;
-use super::leaders::Leader;
-use super::node::Node;
+use super::changes::MembershipChangeState;
+use super::leaders::LeaderStatus;
+use super::node::ConsensusNode;
 use super::transfer;
 use ringmaster_domain::{NodeId, Schema};
 use ringmaster_types::simulation::tuned;
 
 /// How long a request waits for the change to end before it returns the progress.
-const PATIENCE: Duration = Duration::from_millis(800);
+const PROGRESS_WAIT: Duration = Duration::from_millis(800);
 /// How long the whole search for a leader may take.
 const DEADLINE: Duration = Duration::from_secs(6);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// A learner that lacks at most this many entries is promoted; under load they take a few hundred milliseconds. A
 /// larger lag would block commits that need the new voter.
-const CLOSE_ENOUGH: u64 = 1_000;
+const MAX_PROMOTION_LAG: u64 = 1_000;
 /// The change fails if the learner makes no progress for this long.
-const STALLED: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a change may wait for its quorums.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) fn refused<T>(text: impl Into<String>) -> Result<T, Obstacle> {
-    Err(Obstacle::Refused(text.into()))
+pub(super) fn refused<T>(text: impl Into<String>) -> Result<T, ChangeAttemptError> {
+    Err(ChangeAttemptError::Refused(text.into()))
 }
 
-impl Node {
+impl ConsensusNode {
     /// Asks the leader to start the change or report its progress.
     pub(crate) async fn change(
         self: Arc<Self>,
@@ -63,30 +65,32 @@ impl Node {
             }
             let leader = self.leaders.leader();
             let id = match &leader {
-                Leader::Here => Some(self.id()),
-                Leader::There(target) => Some(target.id),
-                Leader::Unknown(_) | Leader::Lost(_) => None,
+                LeaderStatus::Local => Some(self.id()),
+                LeaderStatus::Remote(target) => Some(target.id),
+                LeaderStatus::Unknown(_) | LeaderStatus::Lost(_) => None,
             };
             // Repeating the request would make the successor transfer leadership again.
             match (first_leader, id) {
                 (None, _) => first_leader = id,
                 (Some(first), Some(now)) if first != now && change == (MembershipChange::Transfer { to: None }) => {
-                    return Ok(MembershipProgress::at(now.0, Stage::Leads));
+                    return Ok(MembershipProgress::at(now.0, MembershipStage::Leads));
                 }
                 _ => {}
             }
             let attempt = match leader {
-                Leader::Here => self.change_here(change.clone()).await,
-                Leader::There(target) => self.change_there(&target, &change).await,
-                Leader::Unknown(reason) | Leader::Lost(reason) => Err(Obstacle::NotLeader(reason)),
+                LeaderStatus::Local => self.change_locally(change.clone()).await,
+                LeaderStatus::Remote(target) => self.forward_change(&target, &change).await,
+                LeaderStatus::Unknown(reason) | LeaderStatus::Lost(reason) => {
+                    Err(ChangeAttemptError::NotLeader(reason))
+                }
             };
-            uncertain |= matches!(attempt, Err(Obstacle::Unknown(_)));
+            uncertain |= matches!(attempt, Err(ChangeAttemptError::Unknown(_)));
             match attempt {
                 Ok(progress) => return Ok(progress),
-                Err(Obstacle::Refused(text)) => return Err(MembershipError::Refused(text)),
-                Err(Obstacle::Busy(text)) => return Err(MembershipError::Busy(text)),
-                Err(Obstacle::NotLeader(reason) | Obstacle::Unknown(reason)) => {
-                    if !self.is_worth_a_retry(deadline).await {
+                Err(ChangeAttemptError::Refused(text)) => return Err(MembershipError::Refused(text)),
+                Err(ChangeAttemptError::Busy(text)) => return Err(MembershipError::Busy(text)),
+                Err(ChangeAttemptError::NotLeader(reason) | ChangeAttemptError::Unknown(reason)) => {
+                    if !self.wait_for_retry(deadline).await {
                         let error = if uncertain { MembershipError::Unknown } else { MembershipError::NoLeader };
                         return Err(error(reason));
                     }
@@ -95,62 +99,62 @@ impl Node {
         }
     }
 
-    async fn change_there(&self, target: &Target, change: &MembershipChange) -> Attempt {
-        let call = self.environment.peers.call(target, Call::Change, encode(change), DEADLINE);
-        let answer = match self.leaders.while_it_leads(target, call).await {
-            Some(Ok(body)) => decode::<Attempt>(&body),
+    async fn forward_change(&self, target: &PeerTarget, change: &MembershipChange) -> ChangeAttemptResult {
+        let call = self.environment.peers.call(target, PeerCallKind::Change, encode(change), DEADLINE);
+        let response = match self.leaders.while_leader(target, call).await {
+            Some(Ok(body)) => decode::<ChangeAttemptResult>(&body),
             // Repeating it is harmless, whether it arrived or not.
             Some(Err(error)) => Err(format!("node {}: {error}", target.id)),
             None => Err(format!("node {} lost leadership", target.id)),
         };
-        answer.unwrap_or_else(|text| Err(Obstacle::NotLeader(text)))
+        response.unwrap_or_else(|text| Err(ChangeAttemptError::NotLeader(text)))
     }
 
     /// Starts a change or reports its progress. This node must be the leader.
-    pub(crate) async fn change_here(self: &Arc<Self>, change: MembershipChange) -> Attempt {
+    pub(crate) async fn change_locally(self: &Arc<Self>, change: MembershipChange) -> ChangeAttemptResult {
         let Some(raft) = self.raft.get().cloned().filter(|_| self.submissions.leads()) else {
-            return Err(Obstacle::NotLeader(format!("node {} is not the leader", self.id())));
+            return Err(ChangeAttemptError::NotLeader(format!("node {} is not the leader", self.id())));
         };
-        if let Leader::Lost(reason) = self.leaders.leader() {
+        if let LeaderStatus::Lost(reason) = self.leaders.leader() {
             // The next leader reports on any change that is running here, and may resume it.
-            return Err(Obstacle::NotLeader(reason));
+            return Err(ChangeAttemptError::NotLeader(reason));
         }
         // Slightly longer than the transfer's own timeout, which starts later.
         let hand_over = transfer::TIMEOUT + Duration::from_millis(500);
-        let patience = if matches!(change, MembershipChange::Transfer { .. }) { hand_over } else { PATIENCE };
-        let mut state = self.begin(change, raft)?;
+        let wait = if matches!(change, MembershipChange::Transfer { .. }) { hand_over } else { PROGRESS_WAIT };
+        let mut state = self.begin_change(change, raft)?;
         // Most changes complete or are refused within this time.
-        let end = async { state.wait_for(|state| matches!(state, ChangeState::Ended(..))).await.is_err() };
-        if let Ok(true) = timeout(patience, end).await {
-            return Err(Obstacle::NotLeader("the leader is stopping".into()));
+        let end = async { state.wait_for(|state| matches!(state, MembershipChangeState::Ended(..))).await.is_err() };
+        if let Ok(true) = timeout(wait, end).await {
+            return Err(ChangeAttemptError::NotLeader("the leader is stopping".into()));
         }
         let now = state.borrow().clone();
         match now {
-            ChangeState::Runs(progress) => Ok(progress),
-            ChangeState::Ended(result, _) => {
-                self.changes.collect(&state);
+            MembershipChangeState::Running(progress) => Ok(progress),
+            MembershipChangeState::Ended(result, _) => {
+                self.changes.clear(&state);
                 result
             }
         }
     }
 
     /// Returns the state of the change, and starts a task for it unless it is already running.
-    pub(super) fn begin(
+    pub(super) fn begin_change(
         self: &Arc<Self>,
         change: MembershipChange,
         raft: RaftNode,
-    ) -> Result<watch::Receiver<ChangeState>, Obstacle> {
-        let (state, told) = self.changes.begin(&change)?;
-        if let Some(told) = told {
+    ) -> Result<watch::Receiver<MembershipChangeState>, ChangeAttemptError> {
+        let (state, sender) = self.changes.begin(&change)?;
+        if let Some(sender) = sender {
             let node = Arc::clone(self);
             self.environment.tasks.spawn(async move {
-                let task = Task { node: &node, raft: &raft, told: &told };
+                let task = MembershipTask { node: &node, raft: &raft, sender: &sender };
                 let result = task.run(&change).await;
                 match &result {
                     Ok(_) => tracing::info!(%change, "cluster change completed"),
                     Err(why) => tracing::info!(%change, ?why, "cluster change failed"),
                 }
-                told.send_replace(ChangeState::Ended(result, Instant::now()));
+                sender.send_replace(MembershipChangeState::Ended(result, Instant::now()));
             });
         }
         Ok(state)
@@ -158,14 +162,14 @@ impl Node {
 
     /// Completes a joint configuration that a former leader has left, or promotes the learners that are due. Called
     /// periodically.
-    pub(super) fn settle_membership(self: &Arc<Self>, raft: &RaftNode) {
+    pub(super) fn reconcile_membership(self: &Arc<Self>, raft: &RaftNode) {
         if !self.submissions.leads() || self.changes.is_running() {
             return;
         }
         if !is_joint(raft) {
             return self.promote_due_learners(raft);
         }
-        RarePath::JointMembershipInherited.reached();
+        ConsensusRarePath::JointMembershipInherited.reached();
         let raft = raft.clone();
         self.environment.tasks.spawn(async move {
             let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
@@ -186,73 +190,73 @@ pub(super) fn is_joint(raft: &RaftNode) -> bool {
     membership(raft).get_joint_config().len() > 1
 }
 
-pub(super) struct Task<'a> {
-    pub(super) node: &'a Arc<Node>,
+pub(super) struct MembershipTask<'a> {
+    pub(super) node: &'a Arc<ConsensusNode>,
     pub(super) raft: &'a RaftNode,
-    told: &'a watch::Sender<ChangeState>,
+    sender: &'a watch::Sender<MembershipChangeState>,
 }
 
-impl Task<'_> {
-    async fn run(&self, change: &MembershipChange) -> Attempt {
+impl MembershipTask<'_> {
+    async fn run(&self, change: &MembershipChange) -> ChangeAttemptResult {
         match change {
             MembershipChange::Add { node, url, peer } => {
-                self.add_learner(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
-                self.tell(MembershipProgress::at(*node, Stage::Promoting));
+                self.add_learner(*node, &NodeAddresses { url: url.clone(), peer: peer.clone() }).await?;
+                self.report(MembershipProgress::at(*node, MembershipStage::Promoting));
                 self.promote(self.due_learners().into_iter().chain([*node])).await?;
-                Ok(MembershipProgress::at(*node, Stage::Voter))
+                Ok(MembershipProgress::at(*node, MembershipStage::Voter))
             }
             MembershipChange::Join { node, url, peer } => {
-                self.add_learner(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
+                self.add_learner(*node, &NodeAddresses { url: url.clone(), peer: peer.clone() }).await?;
                 let has_peers = membership(self.raft).voter_ids().count() > 1;
                 self.promote(self.due_learners().into_iter().chain(has_peers.then_some(*node))).await?;
                 let votes = transfer::is_voter(self.raft, *node);
-                Ok(MembershipProgress::at(*node, if votes { Stage::Voter } else { Stage::Learner }))
+                Ok(MembershipProgress::at(*node, if votes { MembershipStage::Voter } else { MembershipStage::Learner }))
             }
             MembershipChange::Remove { node, force } => {
                 self.remove(*node, *force).await?;
-                Ok(MembershipProgress::at(*node, Stage::Removed))
+                Ok(MembershipProgress::at(*node, MembershipStage::Removed))
             }
             MembershipChange::SetAddress { node, url, peer } => {
-                self.set_address(*node, &PeerNode { url: url.clone(), peer: peer.clone() }).await?;
-                Ok(MembershipProgress::at(*node, Stage::Moved))
+                self.set_address(*node, &NodeAddresses { url: url.clone(), peer: peer.clone() }).await?;
+                Ok(MembershipProgress::at(*node, MembershipStage::Moved))
             }
             MembershipChange::Rise { schema } => {
-                self.rise(Schema(*schema)).await?;
-                Ok(MembershipProgress::at(0, Stage::Risen))
+                self.upgrade_schema(Schema(*schema)).await?;
+                Ok(MembershipProgress::at(0, MembershipStage::Risen))
             }
             MembershipChange::Transfer { to } => {
                 self.promote_successor(*to).await?;
                 let leader = transfer::hand_over(self.node, self.raft, *to, StepDownReason::Asked).await;
-                let leader = leader.map_err(|error| Obstacle::Refused(format!("{error:#}")))?;
+                let leader = leader.map_err(|error| ChangeAttemptError::Refused(format!("{error:#}")))?;
                 match to {
                     Some(to) if *to != leader => {
                         refused(format!("node {leader} was elected before node {to} could take over: try again"))
                     }
-                    _ => Ok(MembershipProgress::at(leader, Stage::Leads)),
+                    _ => Ok(MembershipProgress::at(leader, MembershipStage::Leads)),
                 }
             }
         }
     }
 
-    fn tell(&self, progress: MembershipProgress) {
-        self.told.send_replace(ChangeState::Runs(progress));
+    fn report(&self, progress: MembershipProgress) {
+        self.sender.send_replace(MembershipChangeState::Running(progress));
     }
 
     /// Makes a node a member, and returns when it has caught up.
-    async fn add_learner(&self, id: u64, new: &PeerNode) -> Result<(), Obstacle> {
+    async fn add_learner(&self, id: u64, new: &NodeAddresses) -> Result<(), ChangeAttemptError> {
         let members = membership(self.raft);
         match members.get_node(&id) {
-            Some(there) if there != new => {
+            Some(existing) if existing != new => {
                 return refused(format!(
                     "node {id} is already a member, with the client address {} and the peer address {}: give the new \
                      node an unused id",
-                    there.url, there.peer
+                    existing.url, existing.peer
                 ));
             }
             Some(_) if members.voter_ids().any(|voter| voter == id) => return Ok(()),
             Some(_) => {}
             None => {
-                self.greet(id, new, &members).await?;
+                self.enroll(id, new, &members).await?;
                 self.commit("adding the new node", || self.raft.add_learner(id, new.clone(), false)).await?;
             }
         }
@@ -260,8 +264,9 @@ impl Task<'_> {
     }
 
     /// Checks that the new node is the expected one and is empty, and sends it the cluster id.
-    async fn greet(&self, id: u64, new: &PeerNode, members: &Membership) -> Result<(), Obstacle> {
-        let roster = self.node.storage.state.db().roster().map_err(|fault| Obstacle::Refused(fault.to_string()))?;
+    async fn enroll(&self, id: u64, new: &NodeAddresses, members: &Membership) -> Result<(), ChangeAttemptError> {
+        let roster =
+            self.node.storage.state.db().roster().map_err(|fault| ChangeAttemptError::Refused(fault.to_string()))?;
         if roster.used.contains(&id) {
             return refused(format!(
                 "the id {id} was used before and cannot be reused, because the old node could return with its old \
@@ -272,8 +277,8 @@ impl Task<'_> {
         if let Some((other, _)) = members.nodes().find(|(_, node)| node.peer == new.peer || node.url == new.url) {
             return refused(format!("node {other} already uses that address: each node needs its own addresses"));
         }
-        let target = Target { id: NodeId(id), address: new.peer.clone() };
-        let hello: Hello = self.ask(&target, Call::Hello, encode(&())).await?;
+        let target = PeerTarget { id: NodeId(id), address: new.peer.clone() };
+        let hello: HelloResponse = self.call(&target, PeerCallKind::Hello, encode(&())).await?;
         let ours = self.node.identity.cluster_id().map(|id| id.to_string()).unwrap_or_default();
         if hello.cluster_name != self.node.settings.cluster_name {
             return refused(format!(
@@ -309,74 +314,81 @@ impl Task<'_> {
         }
         let known = members.nodes().map(|(id, node)| (*id, node));
         let members = known.chain([(id, new)]);
-        let members = members.map(|(id, node)| MemberFile { id, url: node.url.clone(), peer: node.peer.clone() });
+        let members = members.map(|(id, node)| StoredMember { id, url: node.url.clone(), peer: node.peer.clone() });
         let cluster_name = self.node.settings.cluster_name.clone();
         let generation = self.node.identity.generation();
-        let form = Form { cluster_id: ours, cluster_name, members: members.collect(), schema: schema.0, generation };
-        self.ask::<()>(&target, Call::Form, encode(&form)).await
+        let form =
+            FormRequest { cluster_id: ours, cluster_name, members: members.collect(), schema: schema.0, generation };
+        self.call::<()>(&target, PeerCallKind::Form, encode(&form)).await
     }
 
-    pub(super) async fn ask<T: serde::de::DeserializeOwned>(
+    pub(super) async fn call<T: serde::de::DeserializeOwned>(
         &self,
-        target: &Target,
-        call: Call,
+        target: &PeerTarget,
+        call: PeerCallKind,
         body: bytes::Bytes,
-    ) -> Result<T, Obstacle> {
-        let answer = self.node.environment.peers.call(target, call, body, CALL_TIMEOUT).await;
-        let body = answer.map_err(|error| match error {
-            CallError::Refused(text) => Obstacle::Refused(text),
-            CallError::Unreachable(text) | CallError::Broken(text) => Obstacle::Refused(format!(
+    ) -> Result<T, ChangeAttemptError> {
+        let response = self.node.environment.peers.call(target, call, body, CALL_TIMEOUT).await;
+        let body = response.map_err(|error| match error {
+            PeerCallError::Refused(text) => ChangeAttemptError::Refused(text),
+            PeerCallError::Unreachable(text) | PeerCallError::Broken(text) => ChangeAttemptError::Refused(format!(
                 "node {} does not respond at {} ({text}): start it with join = true, and set --peer to its peer \
                  address",
                 target.id, target.address
             )),
         })?;
-        decode(&body).map_err(Obstacle::Refused)
+        decode(&body).map_err(ChangeAttemptError::Refused)
     }
 
     /// Returns when a learner is close enough to the end of the log.
-    async fn catch_up(&self, id: u64) -> Result<(), Obstacle> {
+    async fn catch_up(&self, id: u64) -> Result<(), ChangeAttemptError> {
         let mut best: Option<(u64, u64)> = None;
-        let mut moved = Instant::now();
+        let mut progressed_at = Instant::now();
         loop {
             let (last, matched) = {
                 let receiver = self.raft.metrics();
                 let metrics = receiver.borrow_watched();
                 let Some(replication) = &metrics.replication else {
-                    return Err(Obstacle::NotLeader("leadership has changed".into()));
+                    return Err(ChangeAttemptError::NotLeader("leadership has changed".into()));
                 };
                 let matched = replication.iter().find(|(node, _)| **node == id).and_then(|(_, at)| *at);
                 (metrics.last_log_index.unwrap_or_default(), matched.map(|at| at.index))
             };
             let lag = matched.map(|at| last.saturating_sub(at));
             // The learner must also be up: promoting a node that has just died could cost the cluster its quorum.
-            if lag.is_some_and(|lag| lag <= tuned("lag of a new voter", CLOSE_ENOUGH, 2..=100)) && self.is_up(id) {
+            if lag.is_some_and(|lag| lag <= tuned("lag of a new voter", MAX_PROMOTION_LAG, 2..=100)) && self.is_up(id) {
                 return Ok(());
             }
-            let snapshot = self.node.storage.sending.to(NodeId(id));
-            self.tell(MembershipProgress { node: id, stage: Stage::CatchingUp, lag, snapshot });
-            let now = Some((matched.unwrap_or_default(), snapshot.map_or(0, |(there, _)| there)));
+            let snapshot = self.node.storage.transfers.progress(NodeId(id));
+            self.report(MembershipProgress { node: id, stage: MembershipStage::CatchingUp, lag, snapshot });
+            let now = Some((matched.unwrap_or_default(), snapshot.map_or(0, |(sent, _)| sent)));
             if now != best {
-                (best, moved) = (now, Instant::now());
+                (best, progressed_at) = (now, Instant::now());
             }
-            if moved.elapsed() > STALLED {
+            if progressed_at.elapsed() > STALL_TIMEOUT {
                 return refused(format!(
                     "node {id} was added as a non-voting member, but has made no progress for {} s: check that it is \
                      running, then run `ringmaster cluster add` again",
-                    STALLED.as_secs()
+                    STALL_TIMEOUT.as_secs()
                 ));
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn remove(&self, id: u64, force: bool) -> Result<(), Obstacle> {
+    async fn remove(&self, id: u64, force: bool) -> Result<(), ChangeAttemptError> {
         if id == self.node.id().0 {
             self.promote_successor(None).await?;
         }
         let members = membership(self.raft);
         if members.get_node(&id).is_none() {
-            let roster = self.node.storage.state.db().roster().map_err(|fault| Obstacle::Refused(fault.to_string()))?;
+            let roster = self
+                .node
+                .storage
+                .state
+                .db()
+                .roster()
+                .map_err(|fault| ChangeAttemptError::Refused(fault.to_string()))?;
             if roster.was_removed(id) {
                 return Ok(());
             }
@@ -384,8 +396,8 @@ impl Task<'_> {
         }
         let voters: BTreeSet<u64> = members.voter_ids().collect();
         if !voters.contains(&id) {
-            let gone = || self.raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([id])), false);
-            return self.commit("removing the node", gone).await;
+            let removal = || self.raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([id])), false);
+            return self.commit("removing the node", removal).await;
         }
         let left: Vec<u64> = voters.iter().copied().filter(|voter| *voter != id).collect();
         if left.is_empty() {
@@ -404,18 +416,21 @@ impl Task<'_> {
             // The successor performs the removal, because a node must not count the votes for its own removal.
             let to = transfer::hand_over(self.node, self.raft, None, StepDownReason::Removal).await;
             return match to {
-                Ok(to) => Err(Obstacle::NotLeader(format!("node {to} is now the leader and continues the removal"))),
+                Ok(to) => {
+                    Err(ChangeAttemptError::NotLeader(format!("node {to} is now the leader and continues the removal")))
+                }
                 Err(error) => refused(format!("node {id} is the leader and cannot transfer leadership: {error:#}")),
             };
         }
-        let there = self.node.target(NodeId(id));
+        let target = self.node.target(NodeId(id));
         self.change_voters("removing the node", ChangeMembers::RemoveVoters(BTreeSet::from([id])), false).await?;
-        if let Some(there) = there {
+        if let Some(target) = target {
             // Otherwise the removed node would keep its clients waiting for up to a second, until the next status
             // exchange.
-            let told = self.node.environment.peers.call(&there, Call::Removed, encode(&()), CALL_TIMEOUT);
+            let notification =
+                self.node.environment.peers.call(&target, PeerCallKind::Removed, encode(&()), CALL_TIMEOUT);
             self.node.environment.tasks.spawn(async move {
-                if let Err(error) = told.await {
+                if let Err(error) = notification.await {
                     tracing::debug!(%error, "cannot notify the removed node yet");
                 }
             });
@@ -425,11 +440,11 @@ impl Task<'_> {
 
     /// Whether a member is this leader or has recently responded to it.
     fn is_up(&self, member: u64) -> bool {
-        member == self.node.id().0 || transfer::hears(self.node, self.raft, member)
+        member == self.node.id().0 || transfer::is_responsive(self.node, self.raft, member)
     }
 
     /// Writes a change to the log and waits until it is committed.
-    pub(super) async fn commit<T, F>(&self, what: &str, write: impl Fn() -> F) -> Result<(), Obstacle>
+    pub(super) async fn commit<T, F>(&self, what: &str, write: impl Fn() -> F) -> Result<(), ChangeAttemptError>
     where
         F: Future<Output = Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
     {
@@ -437,23 +452,25 @@ impl Task<'_> {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let Ok(written) = timeout(left, write()).await else {
-                return Err(Obstacle::Unknown(format!("{what} is waiting for a quorum")));
+                return Err(ChangeAttemptError::Unknown(format!("{what} is waiting for a quorum")));
             };
             let error = match written {
                 Ok(_) => return Ok(()),
                 Err(RaftError::APIError(error)) => error,
-                Err(RaftError::Fatal(fatal)) => return Err(Obstacle::Unknown(fatal.to_string())),
+                Err(RaftError::Fatal(fatal)) => return Err(ChangeAttemptError::Unknown(fatal.to_string())),
             };
             match error {
                 ClientWriteError::ChangeMembershipError(
                     ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
                 )
-                | ClientWriteError::PreconditionFailed(_) => sleep(PAUSE).await,
+                | ClientWriteError::PreconditionFailed(_) => sleep(POLL_INTERVAL).await,
                 ClientWriteError::ChangeMembershipError(error) => return refused(error.to_string()),
                 // This error occurs before anything is written.
-                error @ ClientWriteError::ForwardToLeader(_) => return Err(Obstacle::NotLeader(error.to_string())),
+                error @ ClientWriteError::ForwardToLeader(_) => {
+                    return Err(ChangeAttemptError::NotLeader(error.to_string()));
+                }
                 // The entry was written before an election, so a later leader may commit it.
-                error => return Err(Obstacle::Unknown(error.to_string())),
+                error => return Err(ChangeAttemptError::Unknown(error.to_string())),
             }
         }
     }

@@ -9,9 +9,7 @@ mod corruption;
 mod free_space;
 mod generation;
 mod gossip;
-mod growth;
 mod headers;
-mod introductions;
 mod journal;
 mod leaders;
 mod leadership;
@@ -26,10 +24,12 @@ mod read_rounds;
 mod rebuild;
 mod replicas;
 mod rollback;
+mod rollback_checks;
 mod schema;
 mod serve;
 mod slots;
 mod slow_election;
+mod snapshot_trigger;
 mod start;
 mod step_down;
 mod submission;
@@ -46,59 +46,61 @@ use futures_util::future::BoxFuture;
 use openraft::Raft;
 use tokio::sync::watch;
 
-use self::leaders::Leader;
-use self::node::Node;
+use self::leaders::LeaderStatus;
+use self::node::ConsensusNode;
 pub use self::slots::QueryKind;
-use self::slots::Slots;
-use super::apply::StateMachine;
-use super::machine::Replicated;
+use self::slots::QuerySlots;
+use super::apply::StateMachineAdapter;
+use super::machine::DomainMachine;
 use super::membership::{MembershipChange, MembershipError, MembershipProgress};
-use super::options::{Options, Setup};
+use super::options::{ConsensusOptions, ConsensusSetup};
 use super::state::StateDb;
-use super::status::{AskError, Metrics, PeerService, ProposeError, ReadError, ReplicaCheck, Status};
-use super::tasks::Tasks;
+use super::status::{
+    ConsensusMetrics, ConsensusStatus, PeerRequestError, PeerService, ProposeError, ReadError, ReplicaCheck,
+};
+use super::tasks::TaskSpawner;
 use super::types::TypeConfig;
 use ringmaster_domain::{ClusterId, ClusterTime, CommandResult, Fault, NodeId, Proposal};
-use ringmaster_rocks::Backlog;
+use ringmaster_rocks::RocksBacklog;
 use ringmaster_telemetry::Histogram;
 
 pub(crate) use self::start::start;
 
 /// openraft's handle.
-type RaftNode = Raft<TypeConfig, StateMachine>;
+type RaftNode = Raft<TypeConfig, StateMachineAdapter>;
 
 /// A running node. Cheap to clone; the node ends when the last clone is dropped, or at `shutdown`.
 ///
 /// The most used methods return boxed futures. Otherwise the compiler would process their whole call tree again for
 /// each calling function.
 #[derive(Clone)]
-pub struct Handle {
-    node: Arc<Node>,
+pub struct ConsensusHandle {
+    node: Arc<ConsensusNode>,
     /// Held by all clones, and dropped with the last of them.
-    _running: Arc<Running>,
-    slots: Slots,
+    _running: Arc<RaftTasksGuard>,
+    slots: QuerySlots,
 }
 
 /// The node's applied index at the time of a local query.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen(Option<u64>);
+pub struct ObservedIndex(Option<u64>);
 
 /// Aborts Raft's tasks when dropped. They stop at their next await, as in a crash.
-struct Running(Tasks);
+struct RaftTasksGuard(TaskSpawner);
 
-impl Drop for Running {
+impl Drop for RaftTasksGuard {
     fn drop(&mut self) {
         self.0.end();
     }
 }
 
-impl Handle {
+impl ConsensusHandle {
     /// Locks the data directory, opens the stores and starts to listen. Returns before the cluster has formed or a
     /// leader is known; `watch` reports progress, and `stopped` reports failure.
     ///
     /// # Errors
     /// When the data directory is in use, of another node, role or cluster, or damaged. The message says what to do.
-    pub async fn start(options: Options, service: Arc<dyn PeerService>) -> anyhow::Result<Self> {
+    pub async fn start(options: ConsensusOptions, service: Arc<dyn PeerService>) -> anyhow::Result<Self> {
         Self::start_on(options.into_setup()?, service).await
     }
 
@@ -106,14 +108,14 @@ impl Handle {
     #[doc(hidden)]
     // Boxed, because every crate that awaits an `async fn` compiles its body, which here includes openraft's core.
     #[inline(never)]
-    pub fn start_on(setup: Setup, service: Arc<dyn PeerService>) -> BoxFuture<'static, anyhow::Result<Self>> {
-        let machine = Arc::new(Replicated::new(setup.policy.clone()));
+    pub fn start_on(setup: ConsensusSetup, service: Arc<dyn PeerService>) -> BoxFuture<'static, anyhow::Result<Self>> {
+        let machine = Arc::new(DomainMachine::new(setup.policy.clone()));
         start(setup, service, machine).boxed()
     }
 
-    fn new(node: Arc<Node>) -> Self {
-        let running = Arc::new(Running(node.environment.tasks.clone()));
-        Self { node, _running: running, slots: Slots::new() }
+    fn new(node: Arc<ConsensusNode>) -> Self {
+        let running = Arc::new(RaftTasksGuard(node.environment.tasks.clone()));
+        Self { node, _running: running, slots: QuerySlots::new() }
     }
 
     /// Commits and applies a proposal from any node. It is forwarded to the leader, which adds the timestamps. If the
@@ -132,7 +134,7 @@ impl Handle {
     }
 
     pub(crate) async fn propose_bytes(&self, proposal: Bytes, repeatable: bool) -> Result<Bytes, ProposeError> {
-        if let Some(refusal) = self.node.refusal() {
+        if let Some(refusal) = self.node.unavailable_reason() {
             return Err(ProposeError::NoLeader(refusal));
         }
         self.node.propose(proposal, repeatable).await
@@ -143,9 +145,13 @@ impl Handle {
     }
 
     /// The state for a query, unless it is damaged. The error sends clients to another node.
-    fn sound_state(&self) -> Result<Arc<StateDb>, ReadError> {
+    fn undamaged_state(&self) -> Result<Arc<StateDb>, ReadError> {
         let db = self.state();
-        if db.is_damaged() { Err(ReadError::NoLeader(self.node.refusal().unwrap_or_default())) } else { Ok(db) }
+        if db.is_damaged() {
+            Err(ReadError::NoLeader(self.node.unavailable_reason().unwrap_or_default()))
+        } else {
+            Ok(db)
+        }
     }
 
     /// Whether this node's state may count as evidence for deleting data. It may not while it is damaged, while it
@@ -160,7 +166,7 @@ impl Handle {
         self.node.replica_check()
     }
 
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> ConsensusStatus {
         self.node.compute_status()
     }
 
@@ -171,23 +177,23 @@ impl Handle {
 
     /// The client URL of a member, as of the last second.
     pub fn url_of(&self, id: NodeId) -> Option<String> {
-        let status = self.node.board.status.borrow();
+        let status = self.node.gauges.status.borrow();
         status.members.iter().find(|member| member.id == id).map(|member| member.url.clone())
     }
 
     /// Whether this node has known no leader for longer than an election takes. Callers should then try another node.
     pub fn has_lost_leader(&self) -> bool {
-        matches!(self.node.leaders.leader(), Leader::Lost(_))
+        matches!(self.node.leaders.leader(), LeaderStatus::Lost(_))
     }
 
     /// Lists the nodes whose disks are below their reserve, if the cluster accepts only commands that free space.
     pub fn full_nodes(&self) -> Option<String> {
-        self.node.is_full().then(|| self.node.which_are_full())
+        self.node.is_full().then(|| self.node.full_nodes())
     }
 
     /// Subscribes to the status. Changes of role or leader are published immediately, others about once a second.
-    pub fn watch(&self) -> watch::Receiver<Status> {
-        self.node.board.status.subscribe()
+    pub fn watch(&self) -> watch::Receiver<ConsensusStatus> {
+        self.node.gauges.status.subscribe()
     }
 
     /// The last applied cluster time. The leader adds the time that has passed since.
@@ -206,11 +212,11 @@ impl Handle {
     ///
     /// # Errors
     /// See [`PeerRequestError`]. An undelivered request is not retried.
-    pub async fn ask_leader(&self, request: Bytes) -> Result<Bytes, AskError> {
+    pub async fn ask_leader(&self, request: Bytes) -> Result<Bytes, PeerRequestError> {
         match self.node.leaders.leader() {
-            Leader::Here => self.ask(self.node.id(), request).await,
-            Leader::There(target) => self.ask(target.id, request).await,
-            Leader::Unknown(reason) | Leader::Lost(reason) => Err(AskError::NoLeader(reason)),
+            LeaderStatus::Local => self.ask(self.node.id(), request).await,
+            LeaderStatus::Remote(target) => self.ask(target.id, request).await,
+            LeaderStatus::Unknown(reason) | LeaderStatus::Lost(reason) => Err(PeerRequestError::NoLeader(reason)),
         }
     }
 
@@ -218,15 +224,19 @@ impl Handle {
     ///
     /// # Errors
     /// See [`PeerRequestError`].
-    pub async fn ask(&self, node: NodeId, request: Bytes) -> Result<Bytes, AskError> {
+    pub async fn ask(&self, node: NodeId, request: Bytes) -> Result<Bytes, PeerRequestError> {
         if node == self.node.id() {
-            let answer = self.node.service.serve(node, request).await;
-            return answer.map_err(|cause| AskError::Refused { node, cause });
+            let result = self.node.service.serve(node, request).await;
+            return result.map_err(|cause| PeerRequestError::Refused { node, cause });
         }
         let Some(target) = self.node.target(node) else {
-            return Err(AskError::Unreachable { node, cause: "it is not a member of the cluster".into() });
+            return Err(PeerRequestError::Unreachable { node, cause: "it is not a member of the cluster".into() });
         };
-        self.node.unless_stopped(self.node.ask(&target, request)).boxed().await.map_err(AskError::Stopped)?
+        self.node
+            .unless_stopped(self.node.call_service(&target, request))
+            .boxed()
+            .await
+            .map_err(PeerRequestError::Stopped)?
     }
 
     /// The leader, as far as this node knows.
@@ -253,7 +263,7 @@ impl Handle {
         self.node
             .environment
             .tasks
-            .run(async move { transfer::leave(&node).await })
+            .run(async move { transfer::before_shutdown(&node).await })
             .await
             .context("leadership was not transferred")?
     }
@@ -297,14 +307,14 @@ impl Handle {
         }
     }
 
-    pub fn metrics(&self) -> Metrics {
+    pub fn metrics(&self) -> ConsensusMetrics {
         self.node.compute_metrics()
     }
 
     /// The highest position that another member has acknowledged to this node.
     #[cfg(test)]
-    pub(crate) fn acknowledged_by(&self, member: NodeId) -> Option<super::acknowledged::Acknowledged> {
-        self.node.storage.recollections.of(member)
+    pub(crate) fn acknowledged_by(&self, member: NodeId) -> Option<super::acknowledged::AckPosition> {
+        self.node.storage.peer_acks.get(member)
     }
 
     /// Stops the node with this message, after an essential part of the process has failed.
@@ -314,7 +324,7 @@ impl Handle {
 
     /// The number of proposals per log entry that this node created.
     pub fn batches(&self) -> Histogram {
-        self.node.board.batches.clone()
+        self.node.gauges.batches.clone()
     }
 
     /// A count that grows whenever this node applies a user's proposal.
@@ -323,7 +333,7 @@ impl Handle {
     }
 
     /// The pending background work of the state's database.
-    pub fn backlog(&self) -> Backlog {
+    pub fn backlog(&self) -> RocksBacklog {
         self.node.storage.state.backlog()
     }
 

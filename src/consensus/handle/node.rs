@@ -8,58 +8,58 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::super::environment::Environment;
-use super::super::formation::OwnIdentity;
-use super::super::machine::Machine;
-use super::super::options::Settings;
-use super::super::status::{PeerService, Status};
-use super::super::stopper::Stopper;
-use super::super::storage::Storage;
-use super::super::transport::{Distances, KnownAddresses, Pacing, Target};
+use super::super::environment::NodeEnvironment;
+use super::super::formation::NodeIdentityStore;
+use super::super::machine::ReplicatedMachine;
+use super::super::options::ConsensusSettings;
+use super::super::status::{ConsensusStatus, PeerService};
+use super::super::stopper::NodeStopper;
+use super::super::storage::NodeStorage;
+use super::super::transport::{KnownAddresses, PeerTarget, ReplicationPacer, RoundTripTimes};
 use super::super::types::TypeConfig;
 use super::RaftNode;
-use super::changes::MembershipChanges;
-use super::comparison::Comparison;
-use super::introductions::Introductions;
-use super::journal::Journal;
-use super::leaders::LeaderView;
-use super::peer_status::Words;
+use super::changes::MembershipChangeSlot;
+use super::comparison::ReplicaComparison;
+use super::journal::LeadershipJournal;
+use super::leaders::LeaderTracker;
+use super::peer_status::PeerStatusCache;
 use super::read_rounds::ReadRounds;
-use super::submission::Submissions;
+use super::rollback_checks::RollbackChecks;
+use super::submission::ProposalQueue;
 use ringmaster_domain::NodeId;
 use ringmaster_telemetry::Histogram;
 
 /// A running node, shared by its tasks and handles. Each component owns its own state.
-pub(crate) struct Node {
-    pub settings: Settings,
-    pub environment: Environment,
-    pub stopper: Stopper,
+pub(crate) struct ConsensusNode {
+    pub settings: ConsensusSettings,
+    pub environment: NodeEnvironment,
+    pub stopper: NodeStopper,
     /// A random id that distinguishes two processes of the same node.
     pub process: u64,
-    pub machine: Arc<dyn Machine>,
+    pub machine: Arc<dyn ReplicatedMachine>,
     pub service: Arc<dyn PeerService>,
     /// Set once the cluster has formed.
     pub raft: OnceLock<RaftNode>,
-    pub leaders: LeaderView,
-    pub submissions: Submissions,
+    pub leaders: LeaderTracker,
+    pub submissions: ProposalQueue,
     pub reads: ReadRounds,
-    pub changes: MembershipChanges,
-    pub words: Words,
-    pub comparison: Mutex<Comparison>,
-    pub journal: Journal,
+    pub changes: MembershipChangeSlot,
+    pub peer_statuses: PeerStatusCache,
+    pub comparison: Mutex<ReplicaComparison>,
+    pub journal: LeadershipJournal,
     pub addresses: Arc<KnownAddresses>,
-    pub pacing: Arc<Pacing>,
-    pub distances: Arc<Distances>,
-    pub introductions: Introductions,
-    pub board: Board,
-    pub storage: Storage,
+    pub pacer: Arc<ReplicationPacer>,
+    pub round_trips: Arc<RoundTripTimes>,
+    pub rollback_checks: RollbackChecks,
+    pub gauges: NodeGauges,
+    pub storage: NodeStorage,
     /// Declared last, so that the directory's lock is released after the stores are closed.
-    pub identity: OwnIdentity,
+    pub identity: NodeIdentityStore,
 }
 
 /// A node's published status, flags and measurements.
-pub(crate) struct Board {
-    pub status: watch::Sender<Status>,
+pub(crate) struct NodeGauges {
+    pub status: watch::Sender<ConsensusStatus>,
     /// The node has applied the entries that were committed when it started.
     pub recovered: AtomicBool,
     /// This node is telling the cluster that it has moved.
@@ -67,7 +67,7 @@ pub(crate) struct Board {
     /// Bytes left on the disk, as last measured.
     pub disk_free: Arc<AtomicU64>,
     /// Bytes of the disk that must stay free.
-    pub disk_floor: AtomicU64,
+    pub disk_reserve: AtomicU64,
     /// Only commands that free space are accepted. Updated once a second, and read for each proposal.
     pub full: AtomicBool,
     pub full_changes: AtomicU64,
@@ -75,7 +75,7 @@ pub(crate) struct Board {
     pub batches: Histogram,
 }
 
-impl Node {
+impl ConsensusNode {
     pub(crate) const fn id(&self) -> NodeId {
         self.settings.node_id
     }
@@ -95,16 +95,16 @@ impl Node {
         tokio::select! {
             biased;
             done = work => Ok(done),
-            () = self.stopper.ends() => Err(self.stopped_message().unwrap_or_default()),
+            () = self.stopper.wait() => Err(self.stopped_message().unwrap_or_default()),
         }
     }
 
-    pub(crate) fn target(&self, node: NodeId) -> Option<Target> {
+    pub(crate) fn target(&self, node: NodeId) -> Option<PeerTarget> {
         let metrics = self.raft_metrics();
         let known = metrics.as_ref().and_then(|metrics| metrics.membership_config.get_node(&node.0));
         let address = known.map(|node| node.peer.clone()).or_else(|| {
             self.settings.members.iter().find(|member| member.id == node).map(|member| member.peer.clone())
         });
-        address.map(|address| Target { id: node, address })
+        address.map(|address| PeerTarget { id: node, address })
     }
 }

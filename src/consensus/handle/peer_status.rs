@@ -7,13 +7,13 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::super::acknowledged::Acknowledged;
-use super::super::status::Room;
-use super::verdicts::Report;
+use super::super::acknowledged::AckPosition;
+use super::super::status::FreeSpaceLevel;
+use super::verdicts::ReplicaReport;
 use ringmaster_domain::{ClusterTime, NodeId};
 
 /// A node that has responded within this time counts as reachable, so two polls may be lost.
-pub(crate) const REACHABLE: Duration = Duration::from_millis(3_000);
+pub(crate) const REACHABLE_TIMEOUT: Duration = Duration::from_millis(3_000);
 
 /// A node's report about itself. Fields that an older release omits have their default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub(crate) struct PeerStatus {
     pub committed_index: Option<u64>,
     pub snapshot_index: Option<u64>,
     pub disk_free: Option<u64>,
-    pub room: Room,
+    pub room: FreeSpaceLevel,
     /// The median duration of its recent log syncs, in microseconds.
     pub sync_us: Option<u64>,
     pub version: String,
@@ -35,65 +35,65 @@ pub(crate) struct PeerStatus {
     /// The cluster time in milliseconds, if the node leads.
     pub cluster_time: Option<u64>,
     /// If the node is or was the latest leader, the position up to which it counts itself towards the quorum.
-    pub leads_up_to: Option<Acknowledged>,
+    pub leads_up_to: Option<AckPosition>,
     /// The highest position that the caller has acknowledged to this node.
-    pub you_acknowledged: Option<Acknowledged>,
+    pub you_acknowledged: Option<AckPosition>,
     /// This node has applied the caller's removal from the cluster.
     pub you_were_removed: bool,
     /// The input for the comparison of replicas.
-    pub replica: Report,
+    pub replica: ReplicaReport,
 }
 
 /// A status and the time of its arrival.
 #[derive(Clone, Debug)]
-pub(crate) struct Word {
+pub(crate) struct ReceivedPeerStatus {
     pub at: Instant,
     pub status: PeerStatus,
 }
 
-impl Word {
+impl ReceivedPeerStatus {
     pub(crate) fn is_fresh(&self) -> bool {
-        self.at.elapsed() < REACHABLE
+        self.at.elapsed() < REACHABLE_TIMEOUT
     }
 }
 
 /// The last status of each other node, and any permanent error.
 #[derive(Debug, Default)]
-pub(crate) struct Words {
-    words: Mutex<BTreeMap<NodeId, Word>>,
-    troubles: Mutex<BTreeMap<NodeId, String>>,
+pub(crate) struct PeerStatusCache {
+    statuses: Mutex<BTreeMap<NodeId, ReceivedPeerStatus>>,
+    errors: Mutex<BTreeMap<NodeId, String>>,
 }
 
-impl Words {
-    pub(crate) fn hear(&self, from: NodeId, status: PeerStatus) {
-        let word = Word { at: Instant::now(), status };
-        self.words.lock().insert(from, word);
+impl PeerStatusCache {
+    pub(crate) fn record(&self, from: NodeId, status: PeerStatus) {
+        let received = ReceivedPeerStatus { at: Instant::now(), status };
+        self.statuses.lock().insert(from, received);
     }
 
-    pub(crate) fn all(&self) -> BTreeMap<NodeId, Word> {
-        self.words.lock().clone()
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, ReceivedPeerStatus> {
+        self.statuses.lock().clone()
     }
 
     /// The cluster time that a current or recent leader last reported, plus the time since.
     pub(crate) fn cluster_time(&self) -> Option<ClusterTime> {
-        let words = self.words.lock();
-        let told = words.values().filter(|word| word.is_fresh()).filter_map(|word| {
-            let since = u64::try_from(word.at.elapsed().as_millis()).unwrap_or(u64::MAX);
-            Some(ClusterTime(word.status.cluster_time?).plus_ms(since))
+        let statuses = self.statuses.lock();
+        let estimates = statuses.values().filter(|received| received.is_fresh()).filter_map(|received| {
+            let since = u64::try_from(received.at.elapsed().as_millis()).unwrap_or(u64::MAX);
+            Some(ClusterTime(received.status.cluster_time?).plus_ms(since))
         });
-        told.max()
+        estimates.max()
     }
 
     /// The error that permanently excludes a member, with advice for the operator.
-    pub(crate) fn trouble(&self, of: NodeId) -> Option<String> {
-        self.troubles.lock().get(&of).cloned()
+    pub(crate) fn error(&self, member: NodeId) -> Option<String> {
+        self.errors.lock().get(&member).cloned()
     }
 
-    pub(crate) fn set_trouble(&self, of: NodeId, trouble: Option<String>) {
-        let mut troubles = self.troubles.lock();
-        match trouble {
-            Some(trouble) => troubles.insert(of, trouble),
-            None => troubles.remove(&of),
+    pub(crate) fn set_error(&self, member: NodeId, error: Option<String>) {
+        let mut errors = self.errors.lock();
+        match error {
+            Some(error) => errors.insert(member, error),
+            None => errors.remove(&member),
         };
     }
 }

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::super::status::{AskError, ProposeError};
-use super::super::transport::{Call, CallError, Target, decode};
-use super::super::types::Blob;
-use super::leaders::Leader;
-use super::node::Node;
+use super::super::status::{PeerRequestError, ProposeError};
+use super::super::transport::{PeerCallError, PeerCallKind, PeerTarget, decode};
+use super::super::types::WireBytes;
+use super::leaders::LeaderStatus;
+use super::node::ConsensusNode;
 use super::submission::ProposeOutcome;
 
 /// The largest encoded proposal. A file of ten thousand replicas would not need as much; it bounds what one entry can
@@ -18,12 +18,12 @@ use super::submission::ProposeOutcome;
 pub(crate) const MAX_PROPOSAL_BYTES: usize = 1 << 20;
 
 /// The delay before retrying with a leader that refused a proposal, unless the leader status changes earlier.
-const PAUSE: Duration = Duration::from_millis(25);
+const RETRY_DELAY: Duration = Duration::from_millis(25);
 
 /// An outcome on the wire.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ProposeReply {
-    Answer(Blob),
+    Answer(WireBytes),
     NotLeader(String),
     Unknown(String),
     Refused(String),
@@ -33,7 +33,7 @@ pub(crate) enum ProposeReply {
 impl From<ProposeOutcome> for ProposeReply {
     fn from(outcome: ProposeOutcome) -> Self {
         match outcome {
-            ProposeOutcome::Answer(bytes) => Self::Answer(Blob(bytes)),
+            ProposeOutcome::Applied(bytes) => Self::Answer(WireBytes(bytes)),
             ProposeOutcome::NotLeader(text) => Self::NotLeader(text),
             ProposeOutcome::Unknown(text) => Self::Unknown(text),
             ProposeOutcome::Refused(text) => Self::Refused(text),
@@ -45,7 +45,7 @@ impl From<ProposeOutcome> for ProposeReply {
 impl From<ProposeReply> for ProposeOutcome {
     fn from(reply: ProposeReply) -> Self {
         match reply {
-            ProposeReply::Answer(blob) => Self::Answer(blob.0),
+            ProposeReply::Answer(blob) => Self::Applied(blob.0),
             ProposeReply::NotLeader(text) => Self::NotLeader(text),
             ProposeReply::Unknown(text) => Self::Unknown(text),
             ProposeReply::Refused(text) => Self::Refused(text),
@@ -54,7 +54,7 @@ impl From<ProposeReply> for ProposeOutcome {
     }
 }
 
-impl Node {
+impl ConsensusNode {
     /// Proposes through the leader. `repeatable` means that the proposal is idempotent.
     pub(crate) async fn propose(&self, proposal: Bytes, repeatable: bool) -> Result<Bytes, ProposeError> {
         let size = proposal.len();
@@ -75,7 +75,7 @@ impl Node {
                 Err(_) => ProposeOutcome::Unknown("the request timed out".into()),
             };
             let reason = match outcome {
-                ProposeOutcome::Answer(answer) => return Ok(answer),
+                ProposeOutcome::Applied(response) => return Ok(response),
                 // An earlier attempt may be in the log.
                 ProposeOutcome::Refused(text) => {
                     return Err(uncertain.map_or(ProposeError::Refused(text), ProposeError::OutcomeUnknown));
@@ -92,7 +92,7 @@ impl Node {
                     reason
                 }
             };
-            if !self.is_worth_a_retry(deadline).await {
+            if !self.wait_for_retry(deadline).await {
                 return Err(uncertain.map_or(ProposeError::NoLeader(reason), ProposeError::OutcomeUnknown));
             }
         }
@@ -100,58 +100,60 @@ impl Node {
 
     /// Waits until a retry may succeed. Returns false at the deadline, or if the leader is lost and callers should try
     /// another node.
-    pub(super) async fn is_worth_a_retry(&self, deadline: Instant) -> bool {
-        let seen = self.leaders.verdict().get();
+    pub(super) async fn wait_for_retry(&self, deadline: Instant) -> bool {
+        let leader = self.leaders.status().get();
         let leadership = self.submissions.leadership();
         let wait = async {
             tokio::select! {
                 biased;
                 // The caller's loop reports why the node stops.
-                () = self.stopper.ends() => {}
-                () = self.leaders.verdict().changed_from(&seen) => {}
+                () = self.stopper.wait() => {}
+                () = self.leaders.status().changed_from(&leader) => {}
                 () = self.submissions.published().changed_from(&leadership) => {}
                 // A known leader that refuses is just gaining or losing leadership.
-                () = sleep(PAUSE), if matches!(*seen, Leader::Here | Leader::There(_)) => {}
+                () = sleep(RETRY_DELAY), if matches!(*leader, LeaderStatus::Local | LeaderStatus::Remote(_)) => {}
             }
         };
-        !matches!(*seen, Leader::Lost(_)) && timeout_at(deadline, wait).await.is_ok()
+        !matches!(*leader, LeaderStatus::Lost(_)) && timeout_at(deadline, wait).await.is_ok()
     }
 
     async fn propose_once(&self, proposal: Bytes, deadline: Instant) -> ProposeOutcome {
         let target = match self.leaders.leader() {
-            Leader::Here => return self.propose_here(proposal).await,
-            Leader::There(target) => target,
-            Leader::Unknown(reason) | Leader::Lost(reason) => return ProposeOutcome::NotLeader(reason),
+            LeaderStatus::Local => return self.propose_locally(proposal).await,
+            LeaderStatus::Remote(target) => target,
+            LeaderStatus::Unknown(reason) | LeaderStatus::Lost(reason) => return ProposeOutcome::NotLeader(reason),
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        let call = self.environment.peers.call(&target, Call::Propose, proposal, left);
-        let answered = match self.unless_stopped(self.leaders.while_it_leads(&target, call)).await {
-            Ok(answered) => answered,
+        let call = self.environment.peers.call(&target, PeerCallKind::Propose, proposal, left);
+        let response = match self.unless_stopped(self.leaders.while_leader(&target, call)).await {
+            Ok(response) => response,
             Err(stopped) => return ProposeOutcome::Unknown(stopped),
         };
-        let Some(answered) = answered else {
+        let Some(response) = response else {
             return ProposeOutcome::Unknown(format!("node {} lost leadership before it responded", target.id));
         };
-        match answered {
+        match response {
             Ok(body) => decode::<ProposeReply>(&body).map_or_else(ProposeOutcome::Unknown, ProposeOutcome::from),
-            Err(CallError::Unreachable(text)) => ProposeOutcome::NotLeader(format!("node {}: {text}", target.id)),
+            Err(PeerCallError::Unreachable(text)) => ProposeOutcome::NotLeader(format!("node {}: {text}", target.id)),
             // The peer did not process the call: it is starting, or belongs to another cluster.
-            Err(CallError::Refused(text)) => ProposeOutcome::NotLeader(text),
-            Err(CallError::Broken(text)) => {
+            Err(PeerCallError::Refused(text)) => ProposeOutcome::NotLeader(text),
+            Err(PeerCallError::Broken(text)) => {
                 ProposeOutcome::Unknown(format!("node {} did not respond: {text}", target.id))
             }
         }
     }
 
     /// Proposes on this node, which must lead.
-    pub(super) async fn propose_here(&self, proposal: Bytes) -> ProposeOutcome {
+    pub(super) async fn propose_locally(&self, proposal: Bytes) -> ProposeOutcome {
         if proposal.len() > MAX_PROPOSAL_BYTES {
             return ProposeOutcome::Refused("the proposal is too large".into());
         }
         match self.leaders.leader() {
-            Leader::Here => {}
-            Leader::There(target) => return ProposeOutcome::NotLeader(format!("node {} is the leader", target.id)),
-            Leader::Unknown(reason) | Leader::Lost(reason) => return ProposeOutcome::NotLeader(reason),
+            LeaderStatus::Local => {}
+            LeaderStatus::Remote(target) => {
+                return ProposeOutcome::NotLeader(format!("node {} is the leader", target.id));
+            }
+            LeaderStatus::Unknown(reason) | LeaderStatus::Lost(reason) => return ProposeOutcome::NotLeader(reason),
         }
         if self.stopper.is_closing() {
             return ProposeOutcome::NotLeader("the leader is shutting down".into());
@@ -170,7 +172,7 @@ impl Node {
             Err(fault) => return ProposeOutcome::Refused(fault.0),
         };
         if self.is_full() && !admitted.frees_room {
-            return ProposeOutcome::Full(self.which_are_full());
+            return ProposeOutcome::Full(self.full_nodes());
         }
         let mut is_taken = self.submissions.submit(proposal, admitted).await;
         let taken = match self.leaders.unless_lost(&mut is_taken).await {
@@ -181,10 +183,10 @@ impl Node {
                 is_taken.try_recv().ok()
             }
         };
-        let Some(answered) = taken else {
+        let Some(response) = taken else {
             return ProposeOutcome::NotLeader("this node is no longer the leader, or is not ready to lead yet".into());
         };
-        match self.leaders.unless_lost(answered).await {
+        match self.leaders.unless_lost(response).await {
             Some(Ok(outcome)) => outcome,
             Some(Err(_)) => ProposeOutcome::Unknown("the leader stopped".into()),
             // The entry is in the log. This node cannot commit it, but another leader may.
@@ -193,25 +195,28 @@ impl Node {
     }
 
     /// Calls the `PeerService` of `target`, which may be this node.
-    pub(crate) async fn ask(&self, target: &Target, request: Bytes) -> Result<Bytes, AskError> {
+    pub(crate) async fn call_service(&self, target: &PeerTarget, request: Bytes) -> Result<Bytes, PeerRequestError> {
         let node = target.id;
         if node == self.id() {
-            return self.service.serve(node, request).await.map_err(|cause| AskError::Refused { node, cause });
+            return self.service.serve(node, request).await.map_err(|cause| PeerRequestError::Refused { node, cause });
         }
-        let call = self.environment.peers.call(target, Call::Ask, request, self.settings.tuning.propose_deadline);
-        let answer = if self.leaders.leader() == Leader::There(target.clone()) {
-            let gone = || CallError::Broken("it lost leadership before it responded".to_owned());
-            self.leaders.while_it_leads(target, call).await.unwrap_or_else(|| Err(gone()))
+        let call =
+            self.environment.peers.call(target, PeerCallKind::Service, request, self.settings.tuning.propose_deadline);
+        let response = if self.leaders.leader() == LeaderStatus::Remote(target.clone()) {
+            let gone = || PeerCallError::Broken("it lost leadership before it responded".to_owned());
+            self.leaders.while_leader(target, call).await.unwrap_or_else(|| Err(gone()))
         } else {
             call.await
         };
-        let body = answer.map_err(|error| match error {
-            CallError::Refused(cause) => AskError::Refused { node, cause },
-            CallError::Unreachable(cause) | CallError::Broken(cause) => AskError::Unreachable { node, cause },
+        let body = response.map_err(|error| match error {
+            PeerCallError::Refused(cause) => PeerRequestError::Refused { node, cause },
+            PeerCallError::Unreachable(cause) | PeerCallError::Broken(cause) => {
+                PeerRequestError::Unreachable { node, cause }
+            }
         })?;
-        match decode::<Result<Blob, String>>(&body) {
+        match decode::<Result<WireBytes, String>>(&body) {
             Ok(Ok(blob)) => Ok(blob.0),
-            Ok(Err(cause)) | Err(cause) => Err(AskError::Refused { node, cause }),
+            Ok(Err(cause)) | Err(cause) => Err(PeerRequestError::Refused { node, cause }),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Runs read-only queries against this node's state.
 //!
-//! There are hundreds of query types. The public methods therefore only box the query and its result, and the work is done by
-//! functions that are not generic.
+//! There are hundreds of query types. The public methods therefore only box the query and its result, and the work is
+//! done by functions that are not generic.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::cancellation::CancellableStore;
-use super::{Handle, QueryKind, ReadError, Seen};
+use super::{ConsensusHandle, ObservedIndex, QueryKind, ReadError};
 use crate::state::StateDb;
 use ringmaster_domain::{Fault, ReadStore};
 use ringmaster_platform::erased::ErasedValue;
@@ -35,12 +35,12 @@ async fn typed<T: 'static>(read: BoxFuture<'_, Result<ErasedValue, ReadError>>) 
     read.await.map(ErasedValue::into_inner)
 }
 
-impl Handle {
+impl ConsensusHandle {
     /// A linearizable read: the query sees one consistent state that includes every write acknowledged before the call.
     ///
     /// # Errors
-    /// `NoLeader` after `Tuning::read_deadline`, or sooner if this node has known no leader for longer than an election takes.
-    /// Otherwise the query's own fault.
+    /// `NoLeader` after `ConsensusTuning::read_deadline`, or sooner if this node has known no leader for longer than an
+    /// election takes. Otherwise the query's own fault.
     pub async fn read<T: Send + 'static>(
         &self,
         query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
@@ -60,21 +60,22 @@ impl Handle {
         typed(self.run_query(ReadConsistency::Linearizable, kind, erase(query))).boxed()
     }
 
-    /// Runs a query immediately on this node's state, if all rows that it needs are in memory. The caller can start work with
-    /// the result while [`Self::read_since`] checks that it was current.
-    pub fn glance<T>(&self, query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault>) -> Option<(T, Seen)> {
+    /// Runs a query immediately on this node's state, if all rows that it needs are in memory. The caller can start
+    /// work with the result while [`Self::read_since`] checks that it was current.
+    pub fn glance<T>(&self, query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault>) -> Option<(T, ObservedIndex)> {
         // The index is read first, so the query sees this state or a later one.
-        let seen = Seen(self.node.storage.state.applied().index);
+        let seen = ObservedIndex(self.node.storage.state.applied().index);
         Some((self.run_inline(|db| query(&db.view_cached()))?, seen))
     }
 
-    /// Like [`Self::read`], but returns `None` if the state at `seen` already included every write acknowledged before the call.
+    /// Like [`Self::read`], but returns `None` if the state at `seen` already included every write acknowledged before
+    /// the call.
     ///
     /// # Errors
     /// See [`Self::read`].
     pub fn read_since<T: Send + 'static>(
         &self,
-        seen: Seen,
+        seen: ObservedIndex,
         query: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + 'static,
     ) -> BoxFuture<'_, Result<Option<T>, ReadError>> {
         async move {
@@ -98,8 +99,8 @@ impl Handle {
         typed(self.run_query(ReadConsistency::Local, QueryKind::Point, erase(query))).await
     }
 
-    /// Like [`Self::read_local`], but rows may come from different states, because it uses the row cache instead of a snapshot.
-    /// Use it for a single row, or for a check that `apply` repeats.
+    /// Like [`Self::read_local`], but rows may come from different states, because it uses the row cache instead of a
+    /// snapshot. Use it for a single row, or for a check that `apply` repeats.
     ///
     /// # Errors
     /// The query's own fault.
@@ -122,8 +123,9 @@ impl Handle {
         typed(self.run_query(ReadConsistency::Local, kind, erase(query))).boxed()
     }
 
-    /// Like [`Self::read`], for a long query such as an export of the entire state. It takes no query slot, so the caller must
-    /// limit how many run at once. The query receives the index of the last log entry in the state that it sees.
+    /// Like [`Self::read`], for a long query such as an export of the entire state. It takes no query slot, so the
+    /// caller must limit how many run at once. The query receives the index of the last log entry in the state that it
+    /// sees.
     ///
     /// # Errors
     /// See [`Self::read`].
@@ -132,10 +134,10 @@ impl Handle {
         query: impl FnOnce(&dyn ReadStore, u64) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, ReadError> {
         self.catch_up().await?;
-        let db = self.sound_state()?;
+        let db = self.undamaged_state()?;
         self.run_blocking(move || {
             // The query reads each row once, so it must not evict frequently read rows from the cache.
-            let view = db.view_once();
+            let view = db.view_for_scan();
             let index = StateDb::applied_index(&view)?;
             query(&view, index.unwrap_or(0))
         })
@@ -159,7 +161,7 @@ impl Handle {
                 self.catch_up().await?;
             }
             if consistency == ReadConsistency::Hint
-                && let Some(result) = self.run_inline(|db| query(&db.changing()))
+                && let Some(result) = self.run_inline(|db| query(&db.latest_cached()))
             {
                 return Ok(result);
             }
@@ -168,8 +170,8 @@ impl Handle {
             {
                 return Ok(result);
             }
-            let slot = self.slots.take(kind).await;
-            let db = self.sound_state()?;
+            let slot = self.slots.acquire(kind).await;
+            let db = self.undamaged_state()?;
             let awaited = Arc::new(());
             let request = Arc::downgrade(&awaited);
             self.run_blocking(move || {
@@ -183,10 +185,10 @@ impl Handle {
         .boxed()
     }
 
-    /// Runs a query on the calling thread, which is several times faster than passing it to another. Returns `None` if the
-    /// query fails or needs a row that is not in memory.
+    /// Runs a query on the calling thread, which is several times faster than passing it to another. Returns `None` if
+    /// the query fails or needs a row that is not in memory.
     fn run_inline<T>(&self, query: impl FnOnce(&StateDb) -> Result<T, Fault>) -> Option<T> {
-        let db = self.sound_state().ok()?;
+        let db = self.undamaged_state().ok()?;
         let result = query(&db).ok();
         if Arc::strong_count(&db) == 1 {
             // A snapshot replaced this database during the query, and closing it blocks.

@@ -45,7 +45,7 @@ impl ReadRounds {
     }
 
     /// Returns the numbers of rounds and of reads.
-    pub(crate) fn counted(&self) -> (u64, u64) {
+    pub(crate) fn counts(&self) -> (u64, u64) {
         (self.rounds.load(Ordering::Relaxed), self.reads.load(Ordering::Relaxed))
     }
 }

@@ -1,11 +1,12 @@
 //! Replaces a damaged state with another node's snapshot. The Raft log and the vote stay.
 //!
-//! Raft sends a snapshot only to a follower that lacks log entries, and ignores one that is older than the commit index. So
-//! this transfer bypasses Raft. The damaged node names a source in its status report. That node sends the files as Raft
-//! would and ends with a [`WireRebuildRequest`]. The receiver applies the later entries of its own log, and switches to the result.
+//! Raft sends a snapshot only to a follower that lacks log entries, and ignores one that is older than the commit
+//! index. So this transfer bypasses Raft. The damaged node names a source in its status report. That node sends the
+//! files as Raft would and ends with a [`WireRebuildRequest`]. The receiver applies the later entries of its own log,
+//! and switches to the result.
 //!
-//! A node that is outvoted or corrupt keeps replicating and voting meanwhile, so the cluster keeps its quorum. A node that starts
-//! without a usable state waits for the snapshot before it starts Raft.
+//! A node that is outvoted or corrupt keeps replicating and voting meanwhile, so the cluster keeps its quorum. A node
+//! that starts without a usable state waits for the snapshot before it starts Raft.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,85 +21,91 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::super::apply::apply_to;
 use super::super::damage;
-use super::super::hooks::RarePath;
+use super::super::hooks::ConsensusRarePath;
 use super::super::records::AppliedRecord;
-use super::super::snapshot::{self, Destination, Offer, Piece, Pieces, Snapshot, SnapshotFiles};
-use super::super::state::Pace;
+use super::super::snapshot::{
+    self, RaftSnapshot, SnapshotChunk, SnapshotChunking, SnapshotDestination, SnapshotFiles, SnapshotOffer,
+};
+use super::super::state::IoMode;
 use super::super::status::StepDownReason;
 use super::super::transport::messages::WireRebuildRequest;
-use super::super::transport::{Arrived, Call, Inbound, SNAPSHOT_FILES_AT_ONCE, Target, decode, encode};
+use super::super::transport::{
+    CONCURRENT_SNAPSHOT_FILES, IncomingCall, PeerCallHandler, PeerCallKind, PeerTarget, decode, encode,
+};
 use super::super::types::{LogId, SnapshotMeta};
-use super::node::Node;
+use super::node::ConsensusNode;
 use super::peer_status::PeerStatus;
-use super::verdicts::Report;
+use super::verdicts::ReplicaReport;
 use super::{RaftNode, transfer};
 use ringmaster_domain::NodeId;
 
 /// The next source is asked when nothing has arrived for this long. Taking a snapshot takes seconds at most.
-const STALLED: Duration = Duration::from_secs(20);
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Attempts to send one snapshot. Each resumes the previous one.
 const ATTEMPTS: usize = 5;
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The timeout of each call except the last.
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a node whose configuration lists no other member waits for one. Members call once a second.
-const ALONE: Duration = Duration::from_secs(5);
+const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Handles the calls of a rebuild, and passes all others on.
-pub(super) struct RebuildGate<G> {
-    pub node: Arc<Node>,
+pub(super) struct RebuildHandler<G> {
+    pub node: Arc<ConsensusNode>,
     pub next: G,
 }
 
-impl<G: Inbound> Inbound for RebuildGate<G> {
-    fn serve(&self, arrived: Arrived) -> BoxFuture<'static, Result<Bytes, String>> {
+impl<G: PeerCallHandler> PeerCallHandler for RebuildHandler<G> {
+    fn serve(&self, incoming: IncomingCall) -> BoxFuture<'static, Result<Bytes, String>> {
         // The next handler refuses callers of another cluster or generation.
         let is_ours = || {
             let own = &self.node.identity;
-            arrived.cluster.is_some() && arrived.cluster == own.cluster_id() && arrived.generation == own.generation()
+            incoming.cluster.is_some()
+                && incoming.cluster == own.cluster_id()
+                && incoming.generation == own.generation()
         };
         // A corrupt state is rebuilt while it serves, so only the last call of the transfer concerns it.
-        let refusal = self.node.refusal();
-        let is_finish = arrived.call == Call::SnapshotFinish && self.node.storage.state.db().is_corrupt();
+        let refusal = self.node.unavailable_reason();
+        let is_finish = incoming.call == PeerCallKind::SnapshotFinish && self.node.storage.state.db().is_corrupt();
         if !((refusal.is_some() || is_finish) && is_ours()) {
-            return self.next.serve(arrived);
+            return self.next.serve(incoming);
         }
-        let (node, from) = (Arc::clone(&self.node), arrived.from);
+        let (node, from) = (Arc::clone(&self.node), incoming.from);
         let before_raft = node.raft.get().is_none();
-        match arrived.call {
+        match incoming.call {
             // As leader, this node would compute the response from its damaged state.
-            Call::Propose => Box::pin(async { Err(refusal.unwrap_or_default()) }),
-            Call::Status if before_raft => {
+            PeerCallKind::Propose => Box::pin(async { Err(refusal.unwrap_or_default()) }),
+            PeerCallKind::Status if before_raft => {
                 node.comparison().1.rebuild.sources.insert(from.0);
                 node.choose_source();
                 Box::pin(async move { Ok(encode(&PeerStatus { leads_up_to: None, ..node.own_status() })) })
             }
-            Call::SnapshotBegin if before_raft => Box::pin(receive(node, move |node| {
+            PeerCallKind::SnapshotBegin if before_raft => Box::pin(receive(node, move |node| {
                 ensure!(node.is_source(from), "node {} has asked another node for a snapshot", node.id());
-                node.storage.receiver.begin(from.0, decode(&arrived.body).map_err(anyhow::Error::msg)?)
+                node.storage.receiver.begin(from.0, decode(&incoming.body).map_err(anyhow::Error::msg)?)
             })),
-            Call::SnapshotPiece if before_raft => Box::pin(receive(node, move |node| {
-                node.storage.receiver.write(from.0, &decode(&arrived.body).map_err(anyhow::Error::msg)?)
+            PeerCallKind::SnapshotChunk if before_raft => Box::pin(receive(node, move |node| {
+                node.storage.receiver.write(from.0, &decode(&incoming.body).map_err(anyhow::Error::msg)?)
             })),
-            Call::SnapshotFinish => match decode::<WireRebuildRequest>(&arrived.body) {
+            PeerCallKind::SnapshotFinish => match decode::<WireRebuildRequest>(&incoming.body) {
                 Ok(finish) => Box::pin(async move {
                     node.finish_rebuild(from, finish).await.map(|()| encode(&())).map_err(|error| format!("{error:#}"))
                 }),
-                Err(_) => self.next.serve(arrived),
+                Err(_) => self.next.serve(incoming),
             },
-            _ => self.next.serve(arrived),
+            _ => self.next.serve(incoming),
         }
     }
 }
 
 async fn receive<T: Serialize + Send + 'static>(
-    node: Arc<Node>,
-    work: impl FnOnce(&Node) -> anyhow::Result<T> + Send + 'static,
+    node: Arc<ConsensusNode>,
+    work: impl FnOnce(&ConsensusNode) -> anyhow::Result<T> + Send + 'static,
 ) -> Result<Bytes, String> {
     node.blocking(work).await.map(|response| encode(&response)).map_err(|error| format!("{error:#}"))
 }
 
-impl Node {
+impl ConsensusNode {
     pub(super) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> anyhow::Result<T> + Send + 'static,
@@ -130,10 +137,10 @@ impl Node {
         let alone = !self.settings.join && self.settings.members.len() == 1;
         let began = Instant::now();
         while self.storage.state.is_damaged() {
-            if alone && began.elapsed() > ALONE && self.comparison().1.rebuild.sources.is_empty() {
+            if alone && began.elapsed() > PEER_WAIT_TIMEOUT && self.comparison().1.rebuild.sources.is_empty() {
                 bail!("{problem}, and there is no other node. {advice}");
             }
-            self.unless_stopped(sleep(PAUSE)).await.map_err(anyhow::Error::msg)?;
+            self.unless_stopped(sleep(RETRY_DELAY)).await.map_err(anyhow::Error::msg)?;
         }
         let (applied, _) = self.storage.state.db().applied_state()?;
         if let Some(applied) = applied.filter(|applied| Some(applied.index) > self.storage.log.last_index()) {
@@ -142,15 +149,17 @@ impl Node {
         Ok(())
     }
 
-    /// Gives up leadership and keeps a request for a snapshot open, while the state is damaged. To be called once a second.
-    pub(super) fn settle_rebuild(self: &Arc<Self>, raft: &RaftNode) {
+    /// Gives up leadership and keeps a request for a snapshot open, while the state is damaged. To be called once a
+    /// second.
+    pub(super) fn drive_rebuild(self: &Arc<Self>, raft: &RaftNode) {
         if !self.storage.state.db().needs_rebuild() {
             return;
         }
         self.choose_source();
         let sources = self.comparison().1.rebuild.sources.clone();
-        let voters = sources.into_iter().filter(|id| transfer::is_voter(raft, *id) && transfer::hears(self, raft, *id));
-        let successor = voters.min_by_key(|id| transfer::lacks(raft, *id).unwrap_or(u64::MAX));
+        let voters =
+            sources.into_iter().filter(|id| transfer::is_voter(raft, *id) && transfer::is_responsive(self, raft, *id));
+        let successor = voters.min_by_key(|id| transfer::lag(raft, *id).unwrap_or(u64::MAX));
         if successor.is_some() && self.leaders.known() == Some(self.id()) {
             let (node, raft) = (Arc::clone(self), raft.clone());
             self.environment.tasks.spawn(async move {
@@ -163,8 +172,8 @@ impl Node {
 
     /// Keeps the source while bytes arrive, and otherwise asks the next one.
     fn choose_source(&self) {
-        let (words, leader) = (self.words.all(), self.leaders.known());
-        let leader_purged = leader.and_then(|leader| words.get(&leader)?.status.replica.purged_index);
+        let (statuses, leader) = (self.peer_statuses.all(), self.leaders.known());
+        let leader_purged = leader.and_then(|leader| statuses.get(&leader)?.status.replica.purged_index);
         let received = self.storage.receiver.received();
         let (db, mut comparison) = self.comparison();
         let rebuild = &mut comparison.rebuild;
@@ -178,7 +187,7 @@ impl Node {
             return;
         }
         match rebuild.progress.filter(|_| rebuild.source.is_some()) {
-            Some((at, before)) if before == received && at.elapsed() < STALLED => return,
+            Some((at, before)) if before == received && at.elapsed() < STALL_TIMEOUT => return,
             Some((_, before)) if before != received => {}
             _ => {
                 let later = rebuild.sources.iter().find(|id| Some(**id) > rebuild.source);
@@ -198,24 +207,26 @@ impl Node {
         let last = meta.last_log_id.context("the snapshot is empty")?;
         ensure!(Some(last.index) >= self.storage.log.purged_index(), "the snapshot is older than the Raft log");
         if self.raft.get().is_some() {
-            // Raft must not see the applied index jump ahead of the entries that it has submitted. A blocked entry is never
-            // applied to the old state, so there it is enough that they are committed.
+            // Raft must not see the applied index jump ahead of the entries that it has submitted. A blocked entry is
+            // never applied to the old state, so there it is enough that they are committed.
             let (db, began) = (self.storage.state.db(), Instant::now());
             let is_submitted = || db.is_corrupt() && db.is_damaged() && self.storage.log.committed() >= Some(last);
-            while !is_submitted() && timeout(PAUSE, self.storage.state.wait_for_applied(last.index)).await.is_err() {
-                ensure!(began.elapsed() < STALLED, "node {} has not applied entry {} yet", self.id(), last.index);
+            while !is_submitted()
+                && timeout(RETRY_DELAY, self.storage.state.wait_for_applied(last.index)).await.is_err()
+            {
+                ensure!(began.elapsed() < STALL_TIMEOUT, "node {} has not applied entry {} yet", self.id(), last.index);
             }
         } else {
             self.truncate_conflict(last).await?;
         }
         let mark = AppliedRecord::new(Some(&last), &meta.last_membership);
         let install = move |node: &Self| {
-            let received = Snapshot { meta, snapshot: node.storage.receiver.finish(from.0, &name)? };
+            let received = RaftSnapshot { meta, snapshot: node.storage.receiver.finish(from.0, &name)? };
             node.verify_incoming(from, &received)?;
             node.install_rebuilt(&received.snapshot, &mark)
         };
         self.blocking(install).await?;
-        RarePath::StateRebuilt.reached();
+        ConsensusRarePath::StateRebuilt.reached();
         tracing::warn!("the state of this node was rebuilt from a snapshot of node {from}");
         Ok(())
     }
@@ -234,10 +245,11 @@ impl Node {
         Ok(())
     }
 
-    /// Builds a generation from a snapshot and the entries that were applied after it, and switches to it. Blocks apply.
+    /// Builds a generation from a snapshot and the entries that were applied after it, and switches to it. Blocks
+    /// apply.
     fn install_rebuilt(&self, files: &SnapshotFiles, mark: &AppliedRecord) -> anyhow::Result<()> {
         let state = &self.storage.state;
-        let _writer = state.lock_writer(Pace::Patient);
+        let _writer = state.lock_writer(IoMode::Blocking);
         ensure!(state.db().needs_rebuild(), "the state of node {} is already rebuilt", self.id());
         let db = state.build(&files.database(), mark, files.sender())?;
         let mut next = mark.last.as_ref().map_or(0, |last| last.index + 1);
@@ -245,7 +257,7 @@ impl Node {
         while next < end {
             let entries = self.storage.log.read_batch(next, end)?;
             ensure!(entries.first().is_some_and(|first| first.log_id.index == next), "entry {next} is purged");
-            next += apply_to(&db, &*self.machine, &entries, Pace::Patient)?.answers.len() as u64;
+            next += apply_to(&db, &*self.machine, &entries, IoMode::Blocking)?.responses.len() as u64;
         }
         // Before the switch, so that no crash leaves a sound state beside a snapshot of the damaged one.
         self.storage.snapshots.retake(&db)?;
@@ -253,14 +265,14 @@ impl Node {
     }
 
     /// Starts to send a snapshot if a member's report asks this node for one.
-    pub(super) fn send_if_wanted(self: &Arc<Self>, to: NodeId, report: &Report) {
+    pub(super) fn send_if_requested(self: &Arc<Self>, to: NodeId, report: &ReplicaReport) {
         let Some(target) = self.target(to).filter(|_| self.can_supply(report)) else { return };
         if !self.comparison().1.sending_to.insert(to.0) {
             return;
         }
         let node = Arc::clone(self);
         self.environment.tasks.spawn(async move {
-            if let Err(error) = (Sender { node: &node, target }).send().await {
+            if let Err(error) = (RebuildSender { node: &node, target }).send().await {
                 tracing::warn!("cannot send node {to} the snapshot that it needs to rebuild its state: {error:#}");
             }
             // A report from before the installation may still be on its way.
@@ -269,55 +281,63 @@ impl Node {
         });
     }
 
-    fn can_supply(&self, report: &Report) -> bool {
+    fn can_supply(&self, report: &ReplicaReport) -> bool {
         let state = &self.storage.state;
-        let is_asked =
-            report.wants.is_some_and(|want| want.from == self.id().0 && state.applied().index >= want.at_least);
-        is_asked && !state.db().needs_rebuild()
+        let is_requested = report
+            .wants
+            .is_some_and(|request| request.from == self.id().0 && state.applied().index >= request.at_least);
+        is_requested && !state.db().needs_rebuild()
     }
 }
 
 /// The sending side of a transfer.
-struct Sender<'a> {
-    node: &'a Arc<Node>,
-    target: Target,
+struct RebuildSender<'a> {
+    node: &'a Arc<ConsensusNode>,
+    target: PeerTarget,
 }
 
-impl Sender<'_> {
+impl RebuildSender<'_> {
     async fn send(&self) -> anyhow::Result<()> {
         let node = self.node;
         let taken = node.blocking(|node| node.storage.snapshots.take(&node.storage.state.db())).await?;
         let taken = node.blocking(move |node| node.verify_outgoing(&taken).map(|()| taken)).await?;
-        let pieces = Pieces { bytes: node.settings.tuning.snapshot_chunk_bytes, at_once: SNAPSHOT_FILES_AT_ONCE };
+        let chunking = SnapshotChunking {
+            bytes: node.settings.tuning.snapshot_chunk_bytes,
+            concurrent_files: CONCURRENT_SNAPSHOT_FILES,
+        };
         let mut attempts = 0;
         let name = loop {
             attempts += 1;
-            let sent = snapshot::send(&taken.snapshot, pieces, &node.environment.tasks, self).await;
-            let is_wanted =
-                node.words.all().get(&self.target.id).is_some_and(|word| node.can_supply(&word.status.replica));
-            if sent.is_ok() || attempts == ATTEMPTS || !is_wanted {
+            let sent = snapshot::send(&taken.snapshot, chunking, &node.environment.tasks, self).await;
+            let is_requested =
+                node.peer_statuses.all().get(&self.target.id).is_some_and(|peer| node.can_supply(&peer.status.replica));
+            if sent.is_ok() || attempts == ATTEMPTS || !is_requested {
                 break sent?;
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         };
         let limit = snapshot::install_timeout(&taken.snapshot, &node.environment.tasks).await;
         let finish = encode(&WireRebuildRequest { name, rebuild: taken.meta.into() });
-        node.environment.peers.call(&self.target, Call::SnapshotFinish, finish, limit).await?;
+        node.environment.peers.call(&self.target, PeerCallKind::SnapshotFinish, finish, limit).await?;
         Ok(())
     }
 
-    fn call<T: DeserializeOwned + 'static>(&self, call: Call, body: Bytes) -> BoxFuture<'static, anyhow::Result<T>> {
+    fn call<T: DeserializeOwned + 'static>(
+        &self,
+        call: PeerCallKind,
+        body: Bytes,
+    ) -> BoxFuture<'static, anyhow::Result<T>> {
         let response = self.node.environment.peers.call(&self.target, call, body, CALL_TIMEOUT);
         Box::pin(async move { decode(&response.await?).map_err(anyhow::Error::msg) })
     }
 }
 
-impl Destination for Sender<'_> {
-    fn begin(&self, offer: &Offer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>> {
-        self.call(Call::SnapshotBegin, encode(offer))
+impl SnapshotDestination for RebuildSender<'_> {
+    fn begin(&self, offer: &SnapshotOffer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>> {
+        self.call(PeerCallKind::SnapshotBegin, encode(offer))
     }
 
-    fn write(&self, piece: &Piece) -> BoxFuture<'_, anyhow::Result<()>> {
-        self.call(Call::SnapshotPiece, encode(piece))
+    fn write(&self, chunk: &SnapshotChunk) -> BoxFuture<'_, anyhow::Result<()>> {
+        self.call(PeerCallKind::SnapshotChunk, encode(chunk))
     }
 }

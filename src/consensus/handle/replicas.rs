@@ -1,5 +1,5 @@
-//! Compares this node's state with the other nodes' in the status exchange, and acts on the verdicts: it enters safe mode,
-//! gives up a state that a quorum contradicts, and schedules full checks.
+//! Compares this node's state with the other nodes' in the status exchange, and acts on the verdicts: it enters safe
+//! mode, gives up a state that a quorum contradicts, and schedules full checks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use parking_lot::MutexGuard;
 use tokio::time::Instant;
 
 use super::super::damage;
-use super::super::hooks::{Bug, RarePath};
+use super::super::hooks::{ConsensusBug, ConsensusRarePath};
 use super::super::state::StateDb;
 use super::super::status::{MemberCheck, ReplicaCheck};
-use super::comparison::{Comparison, MOST_REBUILDS, Rebuild};
-use super::node::Node;
-use super::verdicts::{Own, Report, Verdicts, Want};
+use super::comparison::{MAX_REBUILDS, RebuildProgress, ReplicaComparison};
+use super::node::ConsensusNode;
+use super::verdicts::{LocalReplica, ReplicaReport, ReplicaVerdicts, SnapshotRequest};
 use ringmaster_domain::command::{CheckState, SetSafeMode};
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::{ClusterTime, Command, NodeId, Proposal, Schema};
@@ -23,21 +23,21 @@ use ringmaster_types::simulation::tuned;
 /// Cluster time between two routine full checks.
 const CHECK_INTERVAL_MS: u64 = 24 * 60 * 60 * 1000;
 /// The least time between two automatic full checks: longer than the reports about the first one take to arrive.
-const CHECK_PAUSE: Duration = Duration::from_secs(3);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-impl Node {
+impl ConsensusNode {
     /// The current generation of the state, and the comparison for it.
-    pub(super) fn comparison(&self) -> (Arc<StateDb>, MutexGuard<'_, Comparison>) {
+    pub(super) fn comparison(&self) -> (Arc<StateDb>, MutexGuard<'_, ReplicaComparison>) {
         let mut comparison = self.comparison.lock();
         let db = self.storage.state.db();
         if comparison.generation != db.number() {
             comparison.generation = db.number();
-            (comparison.verdicts, comparison.rebuild) = (Verdicts::default(), Rebuild::default());
+            (comparison.verdicts, comparison.rebuild) = (ReplicaVerdicts::default(), RebuildProgress::default());
         }
         (db, comparison)
     }
 
-    pub(super) fn replica_report(&self) -> Report {
+    pub(super) fn replica_report(&self) -> ReplicaReport {
         let (db, comparison) = self.comparison();
         // Read before the result, which is stored before the check stops running.
         let checking = db.running_check();
@@ -49,7 +49,7 @@ impl Node {
             None => last > 0 || verification.unverified,
         };
         let purged_index = self.storage.log.purged_index();
-        Report {
+        ReplicaReport {
             lineage: self.process.wrapping_add(db.number()),
             hash,
             agrees: comparison.verdicts.agreements(),
@@ -59,28 +59,28 @@ impl Node {
             unverified: verification.unverified,
             damaged: db.is_damaged(),
             corrupt: db.is_corrupt(),
-            wants: comparison.rebuild.source.map(|from| Want { from, at_least: purged_index }),
+            wants: comparison.rebuild.source.map(|from| SnapshotRequest { from, at_least: purged_index }),
             purged_index,
         }
     }
 
     /// Compares a member's report with this node's state.
-    pub(super) fn compare_replica(&self, id: NodeId, report: &Report) {
-        if Bug::NoReplicaComparison.is_injected() {
+    pub(super) fn compare_replica(&self, id: NodeId, report: &ReplicaReport) {
+        if ConsensusBug::NoReplicaComparison.is_injected() {
             return;
         }
         let (db, mut comparison) = self.comparison();
         let check = db.verification().result.filter(|_| !db.is_corrupt());
         let applied = db.hashes().newest().map(|(index, _)| index);
-        let own = Own { applied, hash_at: &|index| db.hashes().at(index), check: check.as_ref() };
-        if let Some(mismatch) = comparison.verdicts.hear(id.0, report.clone(), &own) {
-            RarePath::DivergenceDetected.reached();
+        let own = LocalReplica { applied, hash_at: &|index| db.hashes().at(index), check: check.as_ref() };
+        if let Some(mismatch) = comparison.verdicts.compare(id.0, report.clone(), &own) {
+            ConsensusRarePath::DivergenceDetected.reached();
             comparison.raise(format!("the states of nodes {} and {id} disagree: {mismatch}", self.id()));
         }
     }
 
     /// The sets of voters (two while the membership changes), and all members except this node.
-    pub(super) fn electorate(&self) -> (Vec<BTreeSet<u64>>, BTreeSet<u64>) {
+    pub(super) fn voters_and_peers(&self) -> (Vec<BTreeSet<u64>>, BTreeSet<u64>) {
         let Some(metrics) = self.raft_metrics() else { return Default::default() };
         let membership = metrics.membership_config.membership();
         let others = membership.nodes().map(|(id, _)| *id).filter(|id| *id != self.id().0).collect();
@@ -89,39 +89,39 @@ impl Node {
 
     /// See [`super::ConsensusHandle::is_witness`].
     pub(super) fn is_witness(&self) -> bool {
-        let (voters, _) = self.electorate();
+        let (voters, _) = self.voters_and_peers();
         let (db, comparison) = self.comparison();
         let verification = db.verification();
         // No full check can verify a snapshot before schema 2.
         let unverified = verification.unverified && self.storage.state.applied().schema >= Schema::SECOND;
         let unreadable = verification.result.is_some_and(|result| result.digest.is_none());
         let disputed = comparison.alarm.is_some() || comparison.verdicts.is_disputed(self.id().0, &voters);
-        !(db.needs_rebuild() || unverified || unreadable || disputed) || Bug::NoReplicaComparison.is_injected()
+        !(db.needs_rebuild() || unverified || unreadable || disputed) || ConsensusBug::NoReplicaComparison.is_injected()
     }
 
     /// Whether this node's state is disputed, or any two states have differed and safe mode has not been left since.
     pub(super) fn has_open_disagreement(&self) -> bool {
-        let (voters, _) = self.electorate();
+        let (voters, _) = self.voters_and_peers();
         let (db, comparison) = self.comparison();
         // A state that cannot be read is no proof of agreement.
-        let Ok(causes) = safe_mode::causes(&db.changing()) else { return true };
+        let Ok(causes) = safe_mode::causes(&db.latest_cached()) else { return true };
         comparison.alarm.is_some()
             || comparison.verdicts.is_disputed(self.id().0, &voters)
             || causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree)
     }
 
-    /// The last entry that may be purged without risking the last independent state: two verified states have applied it,
-    /// so neither will need the other's snapshot. With fewer than three voters the second state may be absent for any
-    /// length of time, so [`Self::verify_incoming`] protects it instead.
+    /// The last entry that may be purged without risking the last independent state: two verified states have applied
+    /// it, so neither will need the other's snapshot. With fewer than three voters the second state may be absent for
+    /// any length of time, so [`Self::verify_incoming`] protects it instead.
     pub(super) fn witnessed_index(&self) -> Option<u64> {
-        let ((voters, others), applied) = (self.electorate(), self.storage.state.applied());
+        let ((voters, others), applied) = (self.voters_and_peers(), self.storage.state.applied());
         let is_small = voters.iter().all(|voters| voters.len() < 3);
-        let is_off = Bug::PurgeWithoutWitness.is_injected() || Bug::NoReplicaComparison.is_injected();
+        let is_off = ConsensusBug::PurgeWithoutWitness.is_injected() || ConsensusBug::NoReplicaComparison.is_injected();
         if is_small || applied.schema < Schema::SECOND || is_off {
             return applied.index;
         }
-        let words = self.words.all().into_iter().filter(|(id, _)| others.contains(&id.0));
-        let states = words.map(|(_, word)| (word.status.applied_index, word.status.replica));
+        let statuses = self.peer_statuses.all().into_iter().filter(|(id, _)| others.contains(&id.0));
+        let states = statuses.map(|(_, peer)| (peer.status.applied_index, peer.status.replica));
         let verified = states.chain([(applied.index, self.replica_report())]).filter(|(_, it)| it.is_witness());
         let mut indexes: Vec<u64> = verified.filter_map(|(index, _)| index).collect();
         indexes.sort_unstable();
@@ -129,13 +129,13 @@ impl Node {
     }
 
     /// Why this node serves no requests, while its state is damaged.
-    pub(super) fn refusal(&self) -> Option<String> {
+    pub(super) fn unavailable_reason(&self) -> Option<String> {
         let text = || format!("the state of node {} is damaged and is being rebuilt from another node", self.id());
         self.storage.state.is_damaged().then(text)
     }
 
     /// A sentence for the operator about a member whose state is in doubt.
-    pub(super) fn replica_trouble(&self, id: NodeId, report: Option<&Report>) -> Option<String> {
+    pub(super) fn replica_error(&self, id: NodeId, report: Option<&ReplicaReport>) -> Option<String> {
         if report.is_some_and(|report| report.corrupt) {
             return Some(format!(
                 "its state has a checksum error, so check its disk. It is rebuilt as soon as a sound, up-to-date node is \
@@ -153,8 +153,8 @@ impl Node {
     }
 
     /// Acts on the verdicts. To be called once a second.
-    pub(super) fn settle_replicas(self: &Arc<Self>) {
-        let (voters, others) = self.electorate();
+    pub(super) fn act_on_verdicts(self: &Arc<Self>) {
+        let (voters, others) = self.voters_and_peers();
         let (db, mut comparison) = self.comparison();
         comparison.verdicts.retain(&others);
         let verification = db.verification();
@@ -173,16 +173,16 @@ impl Node {
         {
             let reason = format!("the state of node {} disagrees with that of nodes {quorum:?}: {mismatch}", self.id());
             tracing::error!("{reason}. This node stops serving, moves its state aside and fetches a snapshot");
-            RarePath::StateOutvoted.reached();
-            db.set_incomplete();
+            ConsensusRarePath::StateOutvoted.reached();
+            db.set_damaged();
             comparison.rebuild.sources = quorum;
             comparison.rebuilds += 1;
-            let (db, again) = (Arc::clone(&db), comparison.rebuilds > MOST_REBUILDS);
+            let (db, again) = (Arc::clone(&db), comparison.rebuilds > MAX_REBUILDS);
             self.persist(move || {
                 db.set_disagrees(&reason)?;
                 anyhow::ensure!(
                     !again,
-                    "{reason}, although it was rebuilt {MOST_REBUILDS} times. Before you restart this node, check the \
+                    "{reason}, although it was rebuilt {MAX_REBUILDS} times. Before you restart this node, check the \
                      machine's memory and disk, and that it runs the same release as the other nodes"
                 );
                 Ok(())
@@ -231,11 +231,14 @@ impl Node {
     /// A full check is due daily, after a schema raise, and when a member has no result for the last one.
     fn is_check_due(&self, db: &StateDb) -> bool {
         let schema = self.storage.state.applied().schema;
-        if schema < Schema::SECOND || self.comparison().1.proposed_check.is_some_and(|at| at.elapsed() < CHECK_PAUSE) {
+        if schema < Schema::SECOND
+            || self.comparison().1.proposed_check.is_some_and(|at| at.elapsed() < MIN_CHECK_INTERVAL)
+        {
             return false;
         }
-        let words = self.words.all().into_values().filter(|word| word.is_fresh());
-        let reports: Vec<Report> = words.map(|word| word.status.replica).chain([self.replica_report()]).collect();
+        let statuses = self.peer_statuses.all().into_values().filter(|peer| peer.is_fresh());
+        let reports: Vec<ReplicaReport> =
+            statuses.map(|peer| peer.status.replica).chain([self.replica_report()]).collect();
         // A new check would cancel those in progress.
         if reports.iter().any(|report| report.checking.is_some()) {
             return false;
@@ -250,13 +253,13 @@ impl Node {
     /// See [`super::ConsensusHandle::replica_check`].
     pub(super) fn replica_check(&self) -> ReplicaCheck {
         let index = self.storage.state.db().last_check().ok().flatten().map(|check| check.index).filter(|at| *at > 0);
-        let (mut words, (_, mut members)) = (self.words.all(), self.electorate());
+        let (mut statuses, (_, mut members)) = (self.peer_statuses.all(), self.voters_and_peers());
         members.insert(self.id().0);
         let member = |id: NodeId| {
-            let (reachable, report) = match words.remove(&id) {
+            let (reachable, report) = match statuses.remove(&id) {
                 _ if id == self.id() => (true, self.replica_report()),
-                Some(word) => (word.is_fresh(), word.status.replica),
-                None => (false, Report::default()),
+                Some(peer) => (peer.is_fresh(), peer.status.replica),
+                None => (false, ReplicaReport::default()),
             };
             let result = report.check.filter(|result| Some(result.index) == index);
             MemberCheck {

@@ -19,53 +19,53 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::super::acknowledged::Acknowledged;
-use super::super::formation::{Hello, Identity};
-use super::super::hooks::{Bug, RarePath};
-use super::super::transport::{Call, CallError, Introduction, Target, decode, encode};
+use super::super::acknowledged::AckPosition;
+use super::super::formation::{HelloResponse, NodeIdentity};
+use super::super::hooks::{ConsensusBug, ConsensusRarePath};
+use super::super::transport::{PeerCallError, PeerCallKind, PeerTarget, RollbackChecker, decode, encode};
 use super::generation;
-use super::node::Node;
+use super::node::ConsensusNode;
 use ringmaster_domain::NodeId;
 
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long a stopping node tries to notify the other members.
-const TELL: Duration = Duration::from_secs(1);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sent by a starting node. `held` is its stored position.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Recall {
-    pub held: Acknowledged,
+pub(crate) struct RollbackCheckRequest {
+    pub held: AckPosition,
     /// A higher position that the sender had acknowledged, according to some member.
     #[serde(default)]
-    pub owed: Option<Acknowledged>,
+    pub owed: Option<AckPosition>,
 }
 
 /// The highest position that the caller has acknowledged to the responding node.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Recalled {
-    pub acknowledged: Option<Acknowledged>,
+pub(crate) struct RollbackCheckResponse {
+    pub acknowledged: Option<AckPosition>,
 }
 
-impl Introduction for Node {
-    fn is_introduced(&self, to: NodeId) -> bool {
-        self.introductions.is_done(to)
+impl RollbackChecker for ConsensusNode {
+    fn has_checked(&self, to: NodeId) -> bool {
+        self.rollback_checks.is_done(to)
     }
 
-    fn introduce(self: Arc<Self>, to: Target) -> BoxFuture<'static, Result<(), String>> {
+    fn check_with(self: Arc<Self>, to: PeerTarget) -> BoxFuture<'static, Result<(), String>> {
         Box::pin(async move {
-            let recalled = match self.ask_what_it_recalls(&to).await {
-                Ok(recalled) => recalled,
+            let response = match self.request_rollback_check(&to).await {
+                Ok(response) => response,
                 // The peer does not know this cluster, or does not support this call.
-                Err(CallError::Refused(_)) => Recalled::default(),
+                Err(PeerCallError::Refused(_)) => RollbackCheckResponse::default(),
                 Err(error) => return Err(format!("the rollback check with that node failed: {error}")),
             };
             // A concurrent check may have completed, so the response may include acknowledgements from after the start.
-            if self.is_introduced(to.id) {
+            if self.has_checked(to.id) {
                 return Ok(());
             }
-            if self.compare(to.id, self.introductions.held(), recalled.acknowledged).await {
-                self.introductions.add(to.id);
+            if self.verify_position(to.id, self.rollback_checks.start_position(), response.acknowledged).await {
+                self.rollback_checks.add(to.id);
                 return Ok(());
             }
             Err("the disk of this node was rolled back".to_owned())
@@ -73,76 +73,81 @@ impl Introduction for Node {
     }
 }
 
-impl Node {
+impl ConsensusNode {
     /// As [`RollbackChecker::check_with`], for a member that calls this node.
     ///
     /// A member that joined while this node was away has no known address yet, and cannot be asked. It must not be
     /// asked later either, because it then remembers acknowledgements from after this node's start. The status exchange
     /// compares those.
-    pub(super) async fn introduce_to(self: &Arc<Self>, to: NodeId) -> Result<(), String> {
+    pub(super) async fn check_with_caller(self: &Arc<Self>, to: NodeId) -> Result<(), String> {
         let Some(target) = self.target(to) else {
-            self.introductions.add(to);
+            self.rollback_checks.add(to);
             return Ok(());
         };
-        Arc::clone(self).introduce(target).await
+        Arc::clone(self).check_with(target).await
     }
 
     /// Responds to another member's rollback check.
-    pub(super) fn recall(&self, from: NodeId, asked: &Recall) -> Recalled {
-        let acknowledged = self.storage.recollections.of(from);
+    pub(super) fn serve_rollback_check(&self, from: NodeId, request: &RollbackCheckRequest) -> RollbackCheckResponse {
+        let acknowledged = self.storage.peer_acks.get(from);
         // Rely only on the caller's own report: a delayed request must not be compared with later acknowledgements.
-        let trouble = asked.owed.filter(|owed| asked.held < *owed).map(|known| {
+        let error = request.owed.filter(|lost| request.held < *lost).map(|known| {
             format!(
                 "its disk was rolled back: it has {}, but had acknowledged {known}. It no longer participates: remove \
                  it (`ringmaster cluster remove {from}`), move its data_dir aside and add it under a new id",
-                asked.held
+                request.held
             )
         });
-        if let Some(trouble) = &trouble
-            && self.words.trouble(from).as_ref() != Some(trouble)
+        if let Some(error) = &error
+            && self.peer_statuses.error(from).as_ref() != Some(error)
         {
-            tracing::error!(member = %from, "the disk of node {from} was rolled back: {trouble}");
+            tracing::error!(member = %from, "the disk of node {from} was rolled back: {error}");
         }
-        self.words.set_trouble(from, trouble);
-        Recalled { acknowledged }
+        self.peer_statuses.set_error(from, error);
+        RollbackCheckResponse { acknowledged }
     }
 
     /// Returns false and stops this node, also at later starts, if `stored` is below `acknowledged`. `stored` must have
     /// been read after that acknowledgement.
-    pub(super) async fn compare(
+    pub(super) async fn verify_position(
         self: &Arc<Self>,
         witness: NodeId,
-        held: Acknowledged,
-        acknowledged: Option<Acknowledged>,
+        stored: AckPosition,
+        acknowledged: Option<AckPosition>,
     ) -> bool {
-        let Some(owed) = acknowledged.filter(|known| held < *known && !Bug::NoRollbackCheck.is_injected()) else {
+        let Some(lost) = acknowledged.filter(|known| stored < *known && !ConsensusBug::NoRollbackCheck.is_injected())
+        else {
             return true;
         };
-        RarePath::RollbackDetected.reached();
+        ConsensusRarePath::RollbackDetected.reached();
         let saver = Arc::clone(self);
         let save = move || {
-            saver.identity.change(|identity| Ok(Identity { owed: identity.owed.max(Some(owed)), ..identity.clone() }))
+            saver
+                .identity
+                .change(|identity| Ok(NodeIdentity { lost_ack: identity.lost_ack.max(Some(lost)), ..identity.clone() }))
         };
         // If the position cannot be stored, the other nodes report it again after the next start.
         if let Ok(Err(error)) = self.environment.tasks.blocking(save).await {
             tracing::warn!(%error, "cannot record that the disk of this node was rolled back");
         }
-        self.give_up(held, owed, &format!("node {witness} reports")).await;
+        self.stop_after_rollback(stored, lost, &format!("node {witness} reports")).await;
         false
     }
 
     /// Notifies the other members of the rollback, and then stops this node.
-    async fn give_up(&self, held: Acknowledged, owed: Acknowledged, who: &str) {
-        let body = encode(&Recall { held, owed: Some(owed) });
+    async fn stop_after_rollback(&self, stored: AckPosition, lost: AckPosition, source: &str) {
+        let body = encode(&RollbackCheckRequest { held: stored, owed: Some(lost) });
         let others = self.others();
-        let told = others.iter().map(|target| self.environment.peers.call(target, Call::Recall, body.clone(), TELL));
+        let notifications = others.iter().map(|target| {
+            self.environment.peers.call(target, PeerCallKind::RollbackCheck, body.clone(), NOTIFY_TIMEOUT)
+        });
         // Members that are down are notified at a later start of this node.
-        futures_util::future::join_all(told).await;
-        self.stopper.stop(went_back(self.id(), held, owed, who));
+        futures_util::future::join_all(notifications).await;
+        self.stopper.stop(rollback_message(self.id(), stored, lost, source));
     }
 
     /// Every other member's address, as far as this node knows of it.
-    fn others(&self) -> Vec<Target> {
+    fn others(&self) -> Vec<PeerTarget> {
         let mut known: BTreeMap<u64, String> = BTreeMap::new();
         let formed = self.identity.get().cluster;
         for member in self.settings.members.iter().chain(formed.iter().flat_map(|formed| &formed.members)) {
@@ -155,57 +160,59 @@ impl Node {
             known = applied.membership().nodes().map(|(id, node)| (*id, node.peer.clone())).collect();
         }
         known.remove(&self.id().0);
-        known.into_iter().map(|(id, address)| Target { id: NodeId(id), address }).collect()
+        known.into_iter().map(|(id, address)| PeerTarget { id: NodeId(id), address }).collect()
     }
 
-    async fn ask_what_it_recalls(&self, target: &Target) -> Result<Recalled, CallError> {
-        let body = encode(&Recall { held: self.introductions.held(), owed: None });
-        let answer = self.environment.peers.call(target, Call::Recall, body, self.patience()).await?;
-        decode(&answer).map_err(CallError::Broken)
+    async fn request_rollback_check(&self, target: &PeerTarget) -> Result<RollbackCheckResponse, PeerCallError> {
+        let body = encode(&RollbackCheckRequest { held: self.rollback_checks.start_position(), owed: None });
+        let response =
+            self.environment.peers.call(target, PeerCallKind::RollbackCheck, body, self.check_timeout()).await?;
+        decode(&response).map_err(PeerCallError::Broken)
     }
 
     /// How long a starting node waits for members that do not respond. They may be starting too.
-    fn patience(&self) -> Duration {
+    fn check_timeout(&self) -> Duration {
         self.settings.tuning.election_max * 2
     }
 }
 
 /// Runs the startup checks with the other members. Returns false if this node must not participate and is stopping.
-pub(super) async fn may_take_part(node: &Arc<Node>) -> bool {
-    if !is_alone(node).await {
+pub(super) async fn may_participate(node: &Arc<ConsensusNode>) -> bool {
+    if !is_only_process(node).await {
         return false;
     }
-    let (held, owed) = (node.introductions.held(), node.identity.get().owed);
-    if let Some(owed) = owed.filter(|owed| held < *owed) {
-        node.give_up(held, owed, "another node has reported").await;
+    let (stored, lost) = (node.rollback_checks.start_position(), node.identity.get().lost_ack);
+    if let Some(lost) = lost.filter(|lost| stored < *lost) {
+        node.stop_after_rollback(stored, lost, "another node has reported").await;
         return false;
     }
-    let deadline = Instant::now() + node.patience();
-    let questions = node.others().into_iter().map(|target| async move {
-        while Arc::clone(node).introduce(target.clone()).await.is_err() {
-            if node.stopped_message().is_some() || Instant::now() + PAUSE >= deadline {
+    let deadline = Instant::now() + node.check_timeout();
+    let checks = node.others().into_iter().map(|target| async move {
+        while Arc::clone(node).check_with(target.clone()).await.is_err() {
+            if node.stopped_message().is_some() || Instant::now() + RETRY_DELAY >= deadline {
                 return;
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     });
-    futures_util::future::join(futures_util::future::join_all(questions), generation::ask_peers(node)).await;
+    futures_util::future::join(futures_util::future::join_all(checks), generation::poll_peers(node)).await;
     node.environment.tasks.spawn(generation::watch(Arc::clone(node)));
     node.stopped_message().is_none()
 }
 
 /// Checks that no other process responds at this node's addresses. A running copy of its folder would vote a second
 /// time.
-async fn is_alone(node: &Arc<Node>) -> bool {
+async fn is_only_process(node: &Arc<ConsensusNode>) -> bool {
     let known = node.storage.state.db().applied_state().ok();
     let registered =
         known.and_then(|(_, applied)| applied.membership().get_node(&node.id().0).map(|own| own.peer.clone()));
     let mut addresses = vec![node.settings.peer_url.clone()];
     addresses.extend(registered.filter(|address| *address != node.settings.peer_url));
     for address in addresses {
-        let target = Target { id: node.id(), address };
-        let answer = node.environment.peers.call(&target, Call::Hello, encode(&()), node.patience()).await;
-        let Ok(Ok(hello)) = answer.map(|body| decode::<Hello>(&body)) else { continue };
+        let target = PeerTarget { id: node.id(), address };
+        let response =
+            node.environment.peers.call(&target, PeerCallKind::Hello, encode(&()), node.check_timeout()).await;
+        let Ok(Ok(hello)) = response.map(|body| decode::<HelloResponse>(&body)) else { continue };
         if hello.process.is_some_and(|process| process != node.process) {
             node.stopper.stop(format!(
                 "another process is running as node {} at {}: a copy of a data_dir must not run alongside the \
@@ -220,9 +227,9 @@ async fn is_alone(node: &Arc<Node>) -> bool {
     true
 }
 
-fn went_back(node: NodeId, held: Acknowledged, owed: Acknowledged, who: &str) -> String {
+fn rollback_message(node: NodeId, stored: AckPosition, lost: AckPosition, source: &str) -> String {
     format!(
-        "the disk of this node was rolled back: it has {held}, but {who} that it had acknowledged {owed}. It may have \
+        "the disk of this node was rolled back: it has {stored}, but {source} that it had acknowledged {lost}. It may have \
          lost votes and acknowledged entries, so it must not participate. If data_dir was replaced by an older copy \
          and the newer one still exists, restore the newer one. Otherwise run `ringmaster cluster remove {node}` on \
          the cluster, move this data_dir aside, configure a new id and join = true, start the node, and run \

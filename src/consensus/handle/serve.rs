@@ -8,25 +8,25 @@ use openraft::EntryPayload;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendError};
 
-use super::super::acknowledged::Acknowledged;
+use super::super::acknowledged::AckPosition;
 use super::super::damage;
-use super::super::formation::{self, Form, Hello};
-use super::super::snapshot::Snapshot;
+use super::super::formation::{self, FormRequest, HelloResponse};
+use super::super::snapshot::RaftSnapshot;
 use super::super::transport::messages::{
     WireAppendRequest, WireAppendResponse, WireSnapshotRequest, WireSnapshotResponse, WireTransferError,
     WireTransferRequest, WireVoteRequest, WireVoteResponse,
 };
-use super::super::transport::{Arrived, Call, Inbound, Introduction, decode, encode};
-use super::super::types::{Blob, TypeConfig, Vote};
-use super::leaders::Leader;
-use super::node::Node;
+use super::super::transport::{IncomingCall, PeerCallHandler, PeerCallKind, RollbackChecker, decode, encode};
+use super::super::types::{TypeConfig, Vote, WireBytes};
+use super::leaders::LeaderStatus;
+use super::node::ConsensusNode;
 use super::peer_status::PeerStatus;
 use super::propose::ProposeReply;
 use super::{RaftNode, generation, gossip};
 use ringmaster_domain::{NodeId, Schema};
 
-impl Node {
-    fn hello(&self) -> Hello {
+impl ConsensusNode {
+    fn hello(&self) -> HelloResponse {
         let identity = self.identity.get();
         let begun = !self.storage.log.is_pristine();
         let mut members: Vec<u64> = identity
@@ -41,14 +41,14 @@ impl Node {
         }
         members.sort_unstable();
         members.dedup();
-        Hello {
+        HelloResponse {
             node: self.id().0,
             cluster_name: self.settings.cluster_name.clone(),
             cluster_id: identity.cluster.map(|formed| formed.id.to_string()),
             listed: if self.settings.join { Vec::new() } else { formation::listed(&self.settings.members) },
             begun,
             members,
-            supports: self.machine.newest().0,
+            supports: self.machine.newest_schema().0,
             process: Some(self.process),
             url: Some(self.settings.url.clone()),
             peer: Some(self.settings.peer_url.clone()),
@@ -72,23 +72,23 @@ impl Node {
     }
 
     /// Records the vote of a candidate or leader, which has stored a vote for itself.
-    fn stands_for(&self, member: NodeId, vote: &Vote) {
-        self.storage.recollections.note(member, Acknowledged::new(vote, None));
+    fn record_peer_vote(&self, member: NodeId, vote: &Vote) {
+        self.storage.peer_acks.record(member, AckPosition::new(vote, None));
     }
 
-    fn accept_form(&self, form: Form) -> Result<(), String> {
+    fn accept_form(&self, form: FormRequest) -> Result<(), String> {
         self.identity.change(|identity| formation::accept(identity, form))
     }
 
     /// Returns the message for a failure to receive a snapshot. A disk failure also stops this node, because the
     /// snapshot would otherwise be resent endlessly without explanation.
-    fn refuses(&self, error: &anyhow::Error) -> String {
+    fn on_receive_error(&self, error: &anyhow::Error) -> String {
         let text = format!("{error:#}");
-        let told = damage::with_remedy(format!("cannot receive a snapshot: {text}"));
-        if told.ends_with(&text) {
+        let message = damage::with_remedy(format!("cannot receive a snapshot: {text}"));
+        if message.ends_with(&text) {
             return text;
         }
-        self.stopper.stop(told);
+        self.stopper.stop(message);
         text
     }
 }
@@ -96,149 +96,169 @@ impl Node {
 type AppendRequest = AppendEntriesRequest<TypeConfig>;
 
 /// Passes incoming calls from the transport to the node.
-pub(crate) struct Gate(pub Arc<Node>);
+pub(crate) struct NodeCallHandler(pub Arc<ConsensusNode>);
 
-impl Inbound for Gate {
-    fn serve(&self, arrived: Arrived) -> BoxFuture<'static, Result<Bytes, String>> {
+impl PeerCallHandler for NodeCallHandler {
+    fn serve(&self, incoming: IncomingCall) -> BoxFuture<'static, Result<Bytes, String>> {
         let node = Arc::clone(&self.0);
-        Box::pin(async move { serve(node, arrived).await })
+        Box::pin(async move { serve(node, incoming).await })
     }
 }
 
-async fn serve(node: Arc<Node>, arrived: Arrived) -> Result<Bytes, String> {
-    if arrived.cluster.is_some() && arrived.cluster == node.identity.cluster_id() {
-        generation::meet(&node, arrived.from, arrived.generation).await;
+async fn serve(node: Arc<ConsensusNode>, incoming: IncomingCall) -> Result<Bytes, String> {
+    if incoming.cluster.is_some() && incoming.cluster == node.identity.cluster_id() {
+        generation::check_peer(&node, incoming.from, incoming.generation).await;
     }
-    match arrived.call {
-        Call::Hello => return Ok(encode(&node.hello())),
-        Call::Form => {
-            let form = decode(&arrived.body)?;
+    match incoming.call {
+        PeerCallKind::Hello => return Ok(encode(&node.hello())),
+        PeerCallKind::Form => {
+            let form = decode(&incoming.body)?;
             let accepting = Arc::clone(&node);
             return blocking(&node, move || accepting.accept_form(form)).await.map(|()| encode(&()));
         }
         _ => {}
     }
-    debug_assert!(!arrived.call.before_forming());
+    debug_assert!(!incoming.call.before_forming());
     let ours = node.identity.cluster_id().ok_or_else(|| format!("node {} is not part of a cluster yet", node.id()))?;
-    if arrived.cluster != Some(ours) {
-        return Err(match arrived.cluster {
+    if incoming.cluster != Some(ours) {
+        return Err(match incoming.cluster {
             Some(theirs) => format!("node {} belongs to cluster {ours}, and the caller to cluster {theirs}", node.id()),
             None => format!("node {} belongs to cluster {ours}, but the caller belongs to no cluster", node.id()),
         });
     }
-    let (own, theirs) = (node.identity.generation(), arrived.generation);
+    let (own, theirs) = (node.identity.generation(), incoming.generation);
     if own != theirs {
         return Err(format!("node {} has generation {own}, but the caller has generation {theirs}", node.id()));
     }
     // The rollback check must work before Raft has started.
-    if arrived.call == Call::Recall {
-        return Ok(encode(&node.recall(arrived.from, &decode(&arrived.body)?)));
+    if incoming.call == PeerCallKind::RollbackCheck {
+        return Ok(encode(&node.serve_rollback_check(incoming.from, &decode(&incoming.body)?)));
     }
     let raft = node.raft.get().cloned().ok_or_else(|| format!("node {} is starting", node.id()))?;
-    serve_member(node, &raft, arrived).await
+    serve_member(node, &raft, incoming).await
 }
 
-async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Result<Bytes, String> {
-    let (from, body) = (arrived.from, arrived.body);
+async fn serve_member(node: Arc<ConsensusNode>, raft: &RaftNode, incoming: IncomingCall) -> Result<Bytes, String> {
+    let (from, body) = (incoming.from, incoming.body);
     // These calls acknowledge a vote or entries. A pre-vote is not binding.
-    let binds =
-        matches!(arrived.call, Call::Append | Call::Heartbeat | Call::Vote | Call::Transfer | Call::SnapshotFinish);
-    if binds && !node.is_introduced(from) {
-        node.introduce_to(from).await?;
+    let is_binding = matches!(
+        incoming.call,
+        PeerCallKind::Append
+            | PeerCallKind::Heartbeat
+            | PeerCallKind::Vote
+            | PeerCallKind::Transfer
+            | PeerCallKind::SnapshotFinish
+    );
+    if is_binding && !node.has_checked(from) {
+        node.check_with_caller(from).await?;
     }
-    match arrived.call {
-        Call::Append | Call::Heartbeat => {
+    match incoming.call {
+        PeerCallKind::Append | PeerCallKind::Heartbeat => {
             let request: AppendRequest = decode::<WireAppendRequest>(&body)?.into();
-            node.stands_for(from, &request.vote);
+            node.record_peer_vote(from, &request.vote);
             node.check_entries(&request)?;
             let result = raft.append_entries(request).await.map_err(|error| error.to_string())?;
             if !matches!(result, Err(AppendError::HigherVote(_))) {
-                node.leaders.hear_leader();
+                node.leaders.record_contact();
             }
             Ok(encode(&WireAppendResponse::from(result)))
         }
-        Call::Vote | Call::PreVote => {
+        PeerCallKind::Vote | PeerCallKind::PreVote => {
             let own_vote = raft.server_metrics().borrow_watched().vote;
             let request = decode::<WireVoteRequest>(&body)?.into_request(own_vote);
-            let response = if arrived.call == Call::Vote {
-                node.stands_for(from, &request.vote);
+            let response = if incoming.call == PeerCallKind::Vote {
+                node.record_peer_vote(from, &request.vote);
                 raft.vote(request).await
             } else {
                 raft.pre_vote(request).await
             };
             Ok(encode(&WireVoteResponse::from(response.map_err(|error| error.to_string())?)))
         }
-        Call::Transfer => {
+        PeerCallKind::Transfer => {
             let request = decode::<WireTransferRequest>(&body)?.into();
             let response = raft.handle_transfer_leader(request).await.map_err(|error| error.to_string())?;
             Ok(encode(&response.map_err(WireTransferError::from)))
         }
-        Call::ReadIndex => {
-            if node.leaders.leader() != Leader::Here {
+        PeerCallKind::ReadIndex => {
+            if node.leaders.leader() != LeaderStatus::Local {
                 return Err(format!("node {} is not the leader", node.id()));
             }
-            node.pacing.note_read(from);
+            node.pacer.record_read(from);
             node.reads.join().await.map(|index| encode(&index))
         }
-        Call::SnapshotBegin if node.has_refused(from) => Err("the last snapshot of this state broke invariants".into()),
-        Call::SnapshotBegin => {
-            let offer = decode(&body)?;
-            let taking = Arc::clone(&node);
-            let begin = move || taking.storage.receiver.begin(from.0, offer).map_err(|error| taking.refuses(&error));
-            let there = blocking(&node, begin).await?;
-            Ok(encode(&there))
+        PeerCallKind::SnapshotBegin if node.has_refused(from) => {
+            Err("the last snapshot of this state broke invariants".into())
         }
-        Call::SnapshotPiece => {
-            let piece = decode(&body)?;
-            let taking = Arc::clone(&node);
-            let write = move || taking.storage.receiver.write(from.0, &piece).map_err(|error| taking.refuses(&error));
+        PeerCallKind::SnapshotBegin => {
+            let offer = decode(&body)?;
+            let receiving = Arc::clone(&node);
+            let begin = move || {
+                receiving.storage.receiver.begin(from.0, offer).map_err(|error| receiving.on_receive_error(&error))
+            };
+            let offsets = blocking(&node, begin).await?;
+            Ok(encode(&offsets))
+        }
+        PeerCallKind::SnapshotChunk => {
+            let chunk = decode(&body)?;
+            let receiving = Arc::clone(&node);
+            let write = move || {
+                receiving.storage.receiver.write(from.0, &chunk).map_err(|error| receiving.on_receive_error(&error))
+            };
             blocking(&node, write).await?;
             Ok(encode(&()))
         }
-        Call::SnapshotFinish => finish_snapshot(node, raft, from, &body).await,
-        Call::Propose => Ok(encode(&ProposeReply::from(node.propose_here(body).await))),
-        Call::Ask => {
-            let answer = node.environment.tasks.serve(node.service.serve(from, body)).await;
-            let answer: Result<Blob, String> = match answer {
-                Ok(answer) => answer.map(Blob),
+        PeerCallKind::SnapshotFinish => finish_snapshot(node, raft, from, &body).await,
+        PeerCallKind::Propose => Ok(encode(&ProposeReply::from(node.propose_locally(body).await))),
+        PeerCallKind::Service => {
+            let response = node.environment.tasks.serve(node.service.serve(from, body)).await;
+            let response: Result<WireBytes, String> = match response {
+                Ok(response) => response.map(WireBytes),
                 Err(error) => Err(format!("the call failed: {error}")),
             };
-            Ok(encode(&answer))
+            Ok(encode(&response))
         }
-        Call::Status => {
+        PeerCallKind::Status => {
             let state = Arc::clone(&node.storage.state);
             let removed = move || state.db().roster().map(|roster| roster.was_removed(from.0));
             let removed = blocking(&node, move || removed().map_err(|fault| fault.to_string())).await?;
-            let you_acknowledged = node.storage.recollections.of(from);
+            let you_acknowledged = node.storage.peer_acks.get(from);
             let mut own = node.own_status();
-            if !node.is_introduced(from) {
+            if !node.has_checked(from) {
                 // The caller must not record a new position before this node's rollback check with it.
                 own.leads_up_to = None;
             }
             Ok(encode(&PeerStatus { you_were_removed: removed, you_acknowledged, ..own }))
         }
         // The notification is not trusted; it only triggers the status exchange early.
-        Call::Removed => {
-            gossip::ask_all(&node);
+        PeerCallKind::Removed => {
+            gossip::poll_all(&node);
             Ok(encode(&()))
         }
-        Call::Promise => {
+        PeerCallKind::Promise => {
             let schema = Schema(decode(&body)?);
             let promising = Arc::clone(&node);
             let promise = move || promising.identity.change(|identity| formation::promise(identity, schema));
             blocking(&node, promise).await.map(|()| encode(&()))
         }
-        Call::Change => Ok(encode(&node.change_here(decode(&body)?).await)),
-        Call::Hello | Call::Form | Call::Recall => Err("the call should have been handled earlier".into()),
+        PeerCallKind::Change => Ok(encode(&node.change_locally(decode(&body)?).await)),
+        PeerCallKind::Hello | PeerCallKind::Form | PeerCallKind::RollbackCheck => {
+            Err("the call should have been handled earlier".into())
+        }
     }
 }
 
-async fn finish_snapshot(node: Arc<Node>, raft: &RaftNode, from: NodeId, body: &[u8]) -> Result<Bytes, String> {
+async fn finish_snapshot(
+    node: Arc<ConsensusNode>,
+    raft: &RaftNode,
+    from: NodeId,
+    body: &[u8],
+) -> Result<Bytes, String> {
     let finish: WireSnapshotRequest = decode(body)?;
-    let (taking, name) = (Arc::clone(&node), finish.name);
-    let complete = move || taking.storage.receiver.finish(from.0, &name).map_err(|error| taking.refuses(&error));
+    let (receiving, name) = (Arc::clone(&node), finish.name);
+    let complete =
+        move || receiving.storage.receiver.finish(from.0, &name).map_err(|error| receiving.on_receive_error(&error));
     let files = blocking(&node, complete).await?;
-    let snapshot = Snapshot { meta: finish.meta.into(), snapshot: files };
+    let snapshot = RaftSnapshot { meta: finish.meta.into(), snapshot: files };
     let verified = node.blocking(move |node| node.verify_incoming(from, &snapshot).map(|()| snapshot)).await;
     let snapshot = verified.map_err(|error| format!("{error:#}"))?;
     let response = raft.install_full_snapshot(finish.vote.into(), snapshot).await.map_err(|error| error.to_string())?;
@@ -246,7 +266,7 @@ async fn finish_snapshot(node: Arc<Node>, raft: &RaftNode, from: NodeId, body: &
 }
 
 async fn blocking<T: Send + 'static>(
-    node: &Node,
+    node: &ConsensusNode,
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     node.environment.tasks.blocking(work).await.unwrap_or_else(|ended| Err(format!("the call failed: {ended}")))

@@ -18,37 +18,37 @@ pub enum QueryKind {
     Job,
 }
 
-const POINTS: usize = 64;
+const POINT_SLOTS: usize = 64;
 /// There are few jobs, and each runs one query at a time.
-const JOBS: usize = 16;
+const JOB_SLOTS: usize = 16;
 
 #[derive(Clone)]
-pub(super) struct Slots {
+pub(super) struct QuerySlots {
     points: Arc<Semaphore>,
     listings: Arc<Semaphore>,
     jobs: Arc<Semaphore>,
 }
 
-impl Slots {
+impl QuerySlots {
     pub(super) fn new() -> Self {
-        let places = |number| Arc::new(Semaphore::new(number));
-        Self { points: places(POINTS), listings: places(listings()), jobs: places(JOBS) }
+        let semaphore = |number| Arc::new(Semaphore::new(number));
+        Self { points: semaphore(POINT_SLOTS), listings: semaphore(listing_slots()), jobs: semaphore(JOB_SLOTS) }
     }
 
     /// Waits for a slot, in order of arrival.
-    pub(super) async fn take(&self, kind: QueryKind) -> Option<OwnedSemaphorePermit> {
-        let places = match kind {
+    pub(super) async fn acquire(&self, kind: QueryKind) -> Option<OwnedSemaphorePermit> {
+        let semaphore = match kind {
             QueryKind::Point => &self.points,
             QueryKind::Listing => &self.listings,
             QueryKind::Job => &self.jobs,
         };
         // The semaphore is never closed.
-        Arc::clone(places).acquire_owned().await.ok()
+        Arc::clone(semaphore).acquire_owned().await.ok()
     }
 }
 
 /// Listings are CPU-bound, so they get half of the cores and leave the rest to small queries.
-fn listings() -> usize {
+fn listing_slots() -> usize {
     if ringmaster_platform::host::is_simulated() {
         return 2;
     }

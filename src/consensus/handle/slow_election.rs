@@ -1,38 +1,40 @@
 //! Explains elections that fail because the disks are too slow for the election timeouts.
 //!
-//! A voter syncs its vote before it responds, and openraft waits half of `election_min` for the response. The timeouts cannot be
-//! changed while openraft runs, so the node names the cause and the values to configure.
+//! A voter syncs its vote before it responds, and openraft waits half of `election_min` for the response. The timeouts
+//! cannot be changed while openraft runs, so the node names the cause and the values to configure.
 
 use std::time::Duration;
 
 use super::super::status::MemberStatus;
-use super::node::Node;
+use super::node::ConsensusNode;
 
-impl Node {
+impl ConsensusNode {
     /// Why no leader is elected, if slow disks are the likely cause.
     pub(super) fn slow_disks(&self, members: &[MemberStatus]) -> Option<String> {
         if self.leaders.known().is_some() {
             return None;
         }
-        // Until a new cluster's first leader has sent the membership, a node only votes and asks nobody for their status.
+        // Until a new cluster's first leader has sent the membership, a node only votes and asks nobody for their
+        // status.
         let is_alone = self.raft_metrics()?.membership_config.nodes().next().is_none();
         let voters = members.iter().filter(|member| member.voter && (!is_alone || member.id == self.id()));
-        let voters: Vec<Voter> =
-            voters.map(|member| Voter { id: member.id.0, reachable: member.reachable, sync: member.sync }).collect();
+        let voters: Vec<VoterSyncStatus> = voters
+            .map(|member| VoterSyncStatus { id: member.id.0, reachable: member.reachable, sync: member.sync })
+            .collect();
         diagnose(&voters, self.settings.tuning.election_min)
     }
 }
 
-struct Voter {
+struct VoterSyncStatus {
     id: u64,
     reachable: bool,
     /// The median of its recent syncs.
     sync: Option<Duration>,
 }
 
-fn diagnose(voters: &[Voter], election_min: Duration) -> Option<String> {
+fn diagnose(voters: &[VoterSyncStatus], election_min: Duration) -> Option<String> {
     let quorum = voters.len() / 2 + 1;
-    let reachable: Vec<&Voter> = voters.iter().filter(|voter| voter.reachable).collect();
+    let reachable: Vec<&VoterSyncStatus> = voters.iter().filter(|voter| voter.reachable).collect();
     // A little less than half, because the network takes its share of the time.
     let bound = election_min * 2 / 5;
     let slow: Vec<(u64, Duration)> =
@@ -57,8 +59,11 @@ mod tests {
 
     /// Sync times in milliseconds; `None` is an unreachable node.
     fn diagnosis(syncs: &[Option<u64>]) -> Option<String> {
-        let voter =
-            |(id, ms): (u64, &Option<u64>)| Voter { id, reachable: ms.is_some(), sync: ms.map(Duration::from_millis) };
+        let voter = |(id, ms): (u64, &Option<u64>)| VoterSyncStatus {
+            id,
+            reachable: ms.is_some(),
+            sync: ms.map(Duration::from_millis),
+        };
         diagnose(&(1..).zip(syncs).map(voter).collect::<Vec<_>>(), Duration::from_millis(300))
     }
 

@@ -10,44 +10,47 @@ use openraft::errors::{InitializeError, RaftError};
 use openraft::{Config, Raft, SnapshotPolicy};
 use tokio::sync::{mpsc, watch};
 
-use super::super::apply::StateMachine;
+use super::super::apply::StateMachineAdapter;
 use super::super::damage;
-use super::super::deferral::Deferral;
-use super::super::environment::Environment;
-use super::super::formation::{Formed, Forming, Identity, OwnIdentity, PAUSE, Survey};
-use super::super::machine::Machine;
-use super::super::options::{Settings, Setup, Tuning};
-use super::super::role_changes;
-use super::super::snapshot::Pieces;
-use super::super::status::{PeerService, Role, Status};
-use super::super::stopper::Stopper;
-use super::super::storage::{self, Opening};
-use super::super::tasks::Tasks;
-use super::super::transport::client::HttpPeers;
-use super::super::transport::{
-    AddressBook, Introduction, KnownCluster, Network, Pacing, SNAPSHOT_FILES_AT_ONCE, server,
+use super::super::deferral::SnapshotDeferral;
+use super::super::environment::NodeEnvironment;
+use super::super::formation::{
+    ClusterFormation, FormationSurvey, FormedCluster, NodeIdentity, NodeIdentityStore, POLL_INTERVAL,
 };
-use super::super::types::PeerNode;
-use super::changes::MembershipChanges;
-use super::introductions::Introductions;
-use super::journal::Journal;
-use super::leaders::LeaderView;
-use super::node::{Board, Node};
-use super::peer_status::Words;
+use super::super::machine::ReplicatedMachine;
+use super::super::options::{ConsensusSettings, ConsensusSetup, ConsensusTuning};
+use super::super::role_changes;
+use super::super::snapshot::SnapshotChunking;
+use super::super::status::{ConsensusStatus, PeerService, RaftRole};
+use super::super::stopper::NodeStopper;
+use super::super::storage::{self, NodeStorageOptions};
+use super::super::tasks::TaskSpawner;
+use super::super::transport::client::HttpPeerTransport;
+use super::super::transport::{
+    AddressFallbackTransport, CONCURRENT_SNAPSHOT_FILES, RaftClientFactory, ReplicationPacer, RollbackChecker,
+    SharedClusterId, server,
+};
+use super::super::types::NodeAddresses;
+use super::changes::MembershipChangeSlot;
+use super::journal::LeadershipJournal;
+use super::leaders::LeaderTracker;
+use super::node::{ConsensusNode, NodeGauges};
+use super::peer_status::PeerStatusCache;
 use super::read_rounds::{ReadRounds, ReadWaiter};
-use super::rebuild::RebuildGate;
-use super::serve::Gate;
-use super::submission::{Submission, Submissions};
-use super::{Handle, RaftNode, batches, gossip, leadership, read, rollback};
+use super::rebuild::RebuildHandler;
+use super::rollback_checks::RollbackChecks;
+use super::serve::NodeCallHandler;
+use super::submission::{ProposalQueue, QueuedProposal};
+use super::{ConsensusHandle, RaftNode, batches, gossip, leadership, read, rollback};
 use ringmaster_domain::{ClusterId, Schema};
 use ringmaster_telemetry::{Histogram, exponential_buckets};
 
 /// How often a node that waits for others says so in its log.
-const REMIND: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The receiving ends of the node's queues, for its tasks.
-struct Queues {
-    proposals: mpsc::Receiver<Submission>,
+struct NodeQueueReceivers {
+    proposals: mpsc::Receiver<QueuedProposal>,
     reads: mpsc::Receiver<ReadWaiter>,
 }
 
@@ -56,46 +59,50 @@ struct Queues {
 /// # Errors
 /// When the settings are invalid, or the stores cannot be opened.
 pub(crate) async fn start(
-    setup: Setup,
+    setup: ConsensusSetup,
     service: Arc<dyn PeerService>,
-    machine: Arc<dyn Machine>,
-) -> anyhow::Result<Handle> {
-    let Setup { node_id, url, peer_url, cluster_name, members, join, tuning, .. } = setup;
-    let Setup { data_dir, peer_listener, credentials, others: member_calls, clock, .. } = setup;
-    let mut settings = Settings { node_id, url, peer_url, cluster_name, members, join, tuning };
+    machine: Arc<dyn ReplicatedMachine>,
+) -> anyhow::Result<ConsensusHandle> {
+    let ConsensusSetup { node_id, url, peer_url, cluster_name, members, join, tuning, .. } = setup;
+    let ConsensusSetup { data_dir, peer_listener, credentials, others: member_calls, clock, .. } = setup;
+    let mut settings = ConsensusSettings { node_id, url, peer_url, cluster_name, members, join, tuning };
     check(&settings)?;
     settings.members.sort_by_key(|member| member.id);
     let others = settings.members.iter().filter(|member| member.id != settings.node_id);
     let listed = others.map(|member| (member.id, member.peer.clone())).collect();
-    let cluster = KnownCluster::default();
-    let peers = AddressBook::new(Arc::new(HttpPeers::new(node_id, &credentials, cluster.clone())), listed);
-    let environment = Environment { clock, tasks: Tasks::start()?, peers: Arc::new(peers), cluster };
-    let stopper = Stopper::new();
+    let cluster = SharedClusterId::default();
+    let peers =
+        AddressFallbackTransport::new(Arc::new(HttpPeerTransport::new(node_id, &credentials, cluster.clone())), listed);
+    let environment = NodeEnvironment { clock, tasks: TaskSpawner::start()?, peers: Arc::new(peers), cluster };
+    let stopper = NodeStopper::new();
     let (opened, settings) = {
         let (machine, stopper, tasks) = (Arc::clone(&machine), stopper.clone(), environment.tasks.clone());
         let open = move || {
-            let opened = storage::open(&data_dir, Opening { settings: &settings, machine: &*machine, stopper, tasks })?;
+            let opened = storage::open(
+                &data_dir,
+                NodeStorageOptions { settings: &settings, machine: &*machine, stopper, tasks },
+            )?;
             Ok::<_, anyhow::Error>((opened, settings))
         };
         let opened = environment.tasks.blocking(open).await.context("cannot open the data directory")?;
         opened.map_err(|error| anyhow::anyhow!(damage::with_remedy(format!("{error:#}"))))?
     };
-    let (submissions, proposals) = Submissions::new();
+    let (submissions, proposals) = ProposalQueue::new();
     let (reads, waiting) = ReadRounds::new();
     let log = opened.storage.log.clone();
-    let node = Arc::new(Node {
-        leaders: LeaderView::new(settings.node_id, &settings.tuning),
-        board: Board {
-            status: watch::Sender::new(first_status(&settings, &opened.identity)),
+    let node = Arc::new(ConsensusNode {
+        leaders: LeaderTracker::new(settings.node_id, &settings.tuning),
+        gauges: NodeGauges {
+            status: watch::Sender::new(initial_status(&settings, &opened.identity)),
             recovered: AtomicBool::new(false),
             moving: AtomicBool::new(false),
             disk_free: Arc::default(),
-            disk_floor: AtomicU64::new(0),
+            disk_reserve: AtomicU64::new(0),
             full: AtomicBool::new(false),
             full_changes: AtomicU64::new(0),
             batches: Histogram::new(exponential_buckets(1.0, 2.0, 9)),
         },
-        identity: OwnIdentity::new(opened.identity, environment.cluster.clone(), opened.home),
+        identity: NodeIdentityStore::new(opened.identity, environment.cluster.clone(), opened.data_dir),
         settings,
         process: u64::from_be_bytes(environment.clock.random()),
         environment,
@@ -105,32 +112,33 @@ pub(crate) async fn start(
         raft: OnceLock::new(),
         submissions,
         reads,
-        changes: MembershipChanges::default(),
-        words: Words::default(),
+        changes: MembershipChangeSlot::default(),
+        peer_statuses: PeerStatusCache::default(),
         comparison: Default::default(),
-        journal: Journal::default(),
+        journal: LeadershipJournal::default(),
         addresses: Arc::default(),
-        pacing: Arc::new(Pacing::new(move || log.committed())),
-        distances: Arc::default(),
-        introductions: Introductions::at(opened.storage.held()),
+        pacer: Arc::new(ReplicationPacer::new(move || log.committed())),
+        round_trips: Arc::default(),
+        rollback_checks: RollbackChecks::new(opened.storage.stored_position()),
         storage: opened.storage,
     });
     let task = Arc::clone(&node);
     node.environment.tasks.spawn(async move {
         let result = async {
-            let inbound = Arc::new(RebuildGate { node: Arc::clone(&task), next: Gate(Arc::clone(&task)) });
+            let inbound =
+                Arc::new(RebuildHandler { node: Arc::clone(&task), next: NodeCallHandler(Arc::clone(&task)) });
             let port = (peer_listener, task.settings.tuning.gate.clone());
             server::start(port, credentials, node_id, inbound, member_calls)?;
-            run(Arc::clone(&task), Queues { proposals, reads: waiting }).await
+            run(Arc::clone(&task), NodeQueueReceivers { proposals, reads: waiting }).await
         };
         if let Err(error) = result.await {
             task.stopper.stop(damage::with_remedy(format!("{error:#}")));
         }
     });
-    Ok(Handle::new(node))
+    Ok(ConsensusHandle::new(node))
 }
 
-fn check(settings: &Settings) -> anyhow::Result<()> {
+fn check(settings: &ConsensusSettings) -> anyhow::Result<()> {
     let listed = settings.members.iter().any(|member| member.id == settings.node_id);
     ensure!(
         settings.join || listed,
@@ -144,15 +152,15 @@ fn check(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn first_status(settings: &Settings, identity: &Identity) -> Status {
-    Status {
+fn initial_status(settings: &ConsensusSettings, identity: &NodeIdentity) -> ConsensusStatus {
+    ConsensusStatus {
         node_id: settings.node_id,
         cluster_id: identity.cluster.as_ref().map(|formed| formed.id),
         cluster_name: settings.cluster_name.clone(),
         term: 0,
         schema: Schema::FIRST,
         leader: None,
-        role: Role::Learner,
+        role: RaftRole::Learner,
         ready: false,
         last_log_index: None,
         applied_index: None,
@@ -165,8 +173,8 @@ fn first_status(settings: &Settings, identity: &Identity) -> Status {
 }
 
 /// Forms the cluster if need be, then takes part in it.
-async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
-    let forming = Forming {
+async fn run(node: Arc<ConsensusNode>, queues: NodeQueueReceivers) -> anyhow::Result<()> {
+    let formation = ClusterFormation {
         node_id: node.id(),
         cluster_name: node.settings.cluster_name.clone(),
         members: node.settings.members.clone(),
@@ -175,18 +183,19 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
     // Publish a status first, because formation may take a long time.
     super::free_space::measure(&node);
     node.publish_status();
-    wait_for_cluster(&node, &forming).await?;
+    wait_for_cluster(&node, &formation).await?;
     // The node must not vote or acknowledge anything before this check.
-    if !rollback::may_take_part(&node).await {
+    if !rollback::may_participate(&node).await {
         return Ok(());
     }
     let raft = loop {
         node.wait_for_state().await?;
-        // Raft first applies the committed entries. If a damaged block stops that, it starts again from a rebuilt state.
+        // Raft first applies the committed entries. If a damaged block stops that, it starts again from a rebuilt
+        // state.
         let db = node.storage.state.db();
         let blocked = async {
             while !db.is_damaged() {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
@@ -197,16 +206,16 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
     };
     // This cannot fail, because nothing else sets the cell.
     drop(node.raft.set(raft.clone()));
-    if forming.is_first() && !node.settings.join && node.storage.log.is_pristine() {
-        begin(&node, &forming, &raft).await?;
+    if formation.is_first() && !node.settings.join && node.storage.log.is_pristine() {
+        initialize_cluster(&node, &formation, &raft).await?;
     }
-    say(&node, None);
+    report_waiting(&node, None);
     let tasks = node.environment.tasks.clone();
     let (changes, filter_task) = role_changes::filter(raft.server_metrics());
     tasks.spawn(filter_task);
     let (watcher, watched, watched_changes) = (Arc::clone(&node), raft.clone(), changes.clone());
-    tasks.spawn_watchdog(async move { watcher.leaders.keep(&watched, watched_changes).await });
-    tasks.spawn(leadership::keep(Arc::clone(&node), raft.clone()));
+    tasks.spawn_watchdog(async move { watcher.leaders.run(&watched, watched_changes).await });
+    tasks.spawn(leadership::run(Arc::clone(&node), raft.clone()));
     tasks.spawn(batches::submit_all(Arc::clone(&node), raft.clone(), queues.proposals));
     tasks.spawn(read::run_rounds(Arc::clone(&node), raft.clone(), queues.reads));
     gossip::run(node, raft, changes).await;
@@ -214,15 +223,15 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
 }
 
 /// Returns when this node has a cluster id. The first member generates it; the others receive it.
-async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result<()> {
-    let mut reminded: Option<tokio::time::Instant> = None;
+async fn wait_for_cluster(node: &Arc<ConsensusNode>, formation: &ClusterFormation) -> anyhow::Result<()> {
+    let mut logged_at: Option<tokio::time::Instant> = None;
     while node.identity.cluster_id().is_none() {
-        let asked = forming.ask_all().await;
+        let survey = formation.survey().await;
         if node.identity.cluster_id().is_some() {
-            break; // The first member has told it in the meantime: the answers are of a moment that is over.
+            break; // The first member sent the cluster id during the survey, so the responses are stale.
         }
-        let reason = match asked? {
-            Survey::AllEmpty(common) if forming.is_first() && !node.settings.join => {
+        let reason = match survey? {
+            FormationSurvey::AllEmpty(common) if formation.is_first() && !node.settings.join => {
                 let (id, saver) = (ClusterId(node.environment.clock.random_u128()), Arc::clone(node));
                 let save = move || {
                     saver.identity.change(|identity| match &identity.cluster {
@@ -235,9 +244,9 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                             identity.node_id, formed.id
                         )),
                         None => {
-                            let formed = Formed { id, members: saver.settings.members.clone() };
-                            let promised = common.min(saver.machine.newest());
-                            Ok(Identity { cluster: Some(formed), promised, ..identity.clone() })
+                            let formed = FormedCluster { id, members: saver.settings.members.clone() };
+                            let promised = common.min(saver.machine.newest_schema());
+                            Ok(NodeIdentity { cluster: Some(formed), promised, ..identity.clone() })
                         }
                     })
                 };
@@ -246,35 +255,39 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                 break;
             }
             _ if node.settings.join => "waiting to be added: run `ringmaster cluster add` on a running node".to_owned(),
-            Survey::AllEmpty(_) => "the first member to form the cluster".to_owned(),
-            Survey::Wait(reason) => reason,
+            FormationSurvey::AllEmpty(_) => "the first member to form the cluster".to_owned(),
+            FormationSurvey::Wait(reason) => reason,
         };
-        if reminded.is_none_or(|at| at.elapsed() > REMIND) {
+        if logged_at.is_none_or(|at| at.elapsed() > LOG_INTERVAL) {
             tracing::info!(node = %node.id(), "waiting to form the cluster: {reason}");
-            reminded = Some(tokio::time::Instant::now());
+            logged_at = Some(tokio::time::Instant::now());
         }
-        say(node, Some(reason));
-        tokio::time::sleep(PAUSE).await;
+        report_waiting(node, Some(reason));
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
 /// Sends the cluster id to all members, and then initializes Raft. Safe to repeat after a crash.
-async fn begin(node: &Arc<Node>, forming: &Forming, raft: &RaftNode) -> anyhow::Result<()> {
+async fn initialize_cluster(
+    node: &Arc<ConsensusNode>,
+    formation: &ClusterFormation,
+    raft: &RaftNode,
+) -> anyhow::Result<()> {
     let id = node.identity.cluster_id().context("the cluster id has not been stored")?;
     loop {
-        let missing = forming.tell_all(id, node.identity.get().promised).await;
+        let missing = formation.announce(id, node.identity.get().promised).await;
         if missing.is_empty() {
             break;
         }
-        say(node, Some(missing.join("; ")));
-        tokio::time::sleep(PAUSE).await;
+        report_waiting(node, Some(missing.join("; ")));
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let members: BTreeMap<u64, PeerNode> = node
+    let members: BTreeMap<u64, NodeAddresses> = node
         .settings
         .members
         .iter()
-        .map(|member| (member.id.0, PeerNode { url: member.url.clone(), peer: member.peer.clone() }))
+        .map(|member| (member.id.0, NodeAddresses { url: member.url.clone(), peer: member.peer.clone() }))
         .collect();
     match raft.initialize(members).await {
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
@@ -285,28 +298,31 @@ async fn begin(node: &Arc<Node>, forming: &Forming, raft: &RaftNode) -> anyhow::
     }
 }
 
-fn say(node: &Node, waiting_for: Option<String>) {
+fn report_waiting(node: &ConsensusNode, waiting_for: Option<String>) {
     node.leaders.set_waiting_for(waiting_for);
     node.publish_status();
 }
 
-async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
+async fn open_raft(node: &Arc<ConsensusNode>) -> anyhow::Result<RaftNode> {
     let config = config(&node.settings.tuning, &node.settings.cluster_name)?;
-    let network = Network {
+    let network = RaftClientFactory {
         peers: Arc::clone(&node.environment.peers),
         addresses: Arc::clone(&node.addresses),
-        introduction: introduction(node),
-        guard: Arc::<Node>::downgrade(node),
+        rollback_checker: rollback_checker(node),
+        guard: Arc::<ConsensusNode>::downgrade(node),
         tasks: node.environment.tasks.clone(),
-        sending: node.storage.sending.clone(),
-        recollections: Arc::clone(&node.storage.recollections),
-        snapshot_pieces: Pieces { bytes: node.settings.tuning.snapshot_chunk_bytes, at_once: SNAPSHOT_FILES_AT_ONCE },
-        turns: Arc::default(),
-        pacing: Arc::clone(&node.pacing),
-        distances: Arc::clone(&node.distances),
+        transfers: node.storage.transfers.clone(),
+        peer_acks: Arc::clone(&node.storage.peer_acks),
+        snapshot_chunking: SnapshotChunking {
+            bytes: node.settings.tuning.snapshot_chunk_bytes,
+            concurrent_files: CONCURRENT_SNAPSHOT_FILES,
+        },
+        heartbeats: Arc::default(),
+        pacing: Arc::clone(&node.pacer),
+        round_trips: Arc::clone(&node.round_trips),
         log: node.storage.log.clone(),
     };
-    let machine = StateMachine {
+    let machine = StateMachineAdapter {
         node_id: node.id().0,
         log: node.storage.log.clone(),
         last_at_start: node.storage.log.last_index(),
@@ -315,12 +331,12 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
         snapshots: Arc::clone(&node.storage.snapshots),
         max_batch_entries: node.settings.tuning.max_batch_entries,
         max_batch_bytes: node.settings.tuning.max_batch_bytes,
-        apply_here_bytes: node.settings.tuning.apply_here_bytes,
+        inline_apply_bytes: node.settings.tuning.apply_here_bytes,
         backoff: Default::default(),
-        deferral: Deferral::new(
-            node.storage.sending.clone(),
+        deferral: SnapshotDeferral::new(
+            node.storage.transfers.clone(),
             node.storage.log.appended(),
-            Arc::clone(&node.board.disk_free),
+            Arc::clone(&node.gauges.disk_free),
         ),
         commits: Arc::clone(&node.storage.commits),
         stopper: node.stopper.clone(),
@@ -331,12 +347,12 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
 }
 
 /// Returns the transport's weak reference to the node, for rollback checks.
-fn introduction(node: &Arc<Node>) -> Weak<dyn Introduction> {
-    let node: Arc<dyn Introduction> = Arc::clone(node) as _;
+fn rollback_checker(node: &Arc<ConsensusNode>) -> Weak<dyn RollbackChecker> {
+    let node: Arc<dyn RollbackChecker> = Arc::clone(node) as _;
     Arc::downgrade(&node)
 }
 
-fn config(tuning: &Tuning, cluster_name: &str) -> anyhow::Result<Config> {
+fn config(tuning: &ConsensusTuning, cluster_name: &str) -> anyhow::Result<Config> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = Config {
         cluster_name: cluster_name.to_owned(),
@@ -351,7 +367,8 @@ fn config(tuning: &Tuning, cluster_name: &str) -> anyhow::Result<Config> {
         quorum_loss_probe_interval: Some(ms(tuning.election_max) * 2),
         // By default a restarted leader campaigns at once and without a pre-vote, which would depose its successor.
         enable_leader_restore: Some(false),
-        // Safety depends on this setting. A follower that has lost entries has also lost votes, so it must stop (`rollback.rs`).
+        // Safety depends on this setting. A follower that has lost entries has also lost votes, so it must stop
+        // (`rollback.rs`).
         allow_log_reversion: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(tuning.snapshot_after),
         // See `log/retention.rs`.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
-use super::super::published::Published;
+use super::super::published::WatchedValue;
 use super::super::types::LeaderId;
-use ringmaster_domain::{Admitted, ClusterTime};
+use ringmaster_domain::{AdmittedProposal, ClusterTime};
 
 /// Maximum number of queued proposals. Each has a waiting caller, so this also limits callers.
 const MAX_WAITING: usize = 4096;
@@ -34,7 +34,7 @@ impl Leadership {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProposeOutcome {
     /// The state machine's encoded response.
-    Answer(Bytes),
+    Applied(Bytes),
     /// The proposal is not in the log.
     NotLeader(String),
     /// The proposal may be in the log.
@@ -46,28 +46,28 @@ pub(crate) enum ProposeOutcome {
 }
 
 /// Receives the outcome of a proposal that is in an entry. If the sender is dropped, the outcome is unknown.
-pub(crate) type Answered = oneshot::Receiver<ProposeOutcome>;
+pub(crate) type OutcomeReceiver = oneshot::Receiver<ProposeOutcome>;
 
 /// A proposal on its way into the log.
-pub(crate) struct Submission {
+pub(crate) struct QueuedProposal {
     pub proposal: Bytes,
-    pub admitted: Admitted,
+    pub admitted: AdmittedProposal,
     /// Signalled when the proposal is added to an entry. If this is dropped instead, the proposal is not in the log.
     /// Closing the receiver withdraws the proposal.
-    pub taken: Option<oneshot::Sender<Answered>>,
+    pub taken: Option<oneshot::Sender<OutcomeReceiver>>,
 }
 
 /// The queue to the task that stamps and submits, and that task's leadership.
-pub(crate) struct Submissions {
-    queue: mpsc::Sender<Submission>,
-    leadership: Published<Option<Leadership>>,
+pub(crate) struct ProposalQueue {
+    queue: mpsc::Sender<QueuedProposal>,
+    leadership: WatchedValue<Option<Leadership>>,
 }
 
-impl Submissions {
+impl ProposalQueue {
     /// Also returns the receiving end of the queue.
-    pub(crate) fn new() -> (Self, mpsc::Receiver<Submission>) {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<QueuedProposal>) {
         let (queue, waiting) = mpsc::channel(MAX_WAITING);
-        (Self { queue, leadership: Published::new(None) }, waiting)
+        (Self { queue, leadership: WatchedValue::new(None) }, waiting)
     }
 
     /// The leadership of this node, where one has begun.
@@ -81,7 +81,7 @@ impl Submissions {
     }
 
     /// The published leadership, for waiting on changes.
-    pub(crate) const fn published(&self) -> &Published<Option<Leadership>> {
+    pub(crate) const fn published(&self) -> &WatchedValue<Option<Leadership>> {
         &self.leadership
     }
 
@@ -91,10 +91,14 @@ impl Submissions {
     }
 
     /// Queues a proposal. The returned receiver completes when it is added to an entry.
-    pub(crate) async fn submit(&self, proposal: Bytes, admitted: Admitted) -> oneshot::Receiver<Answered> {
+    pub(crate) async fn submit(
+        &self,
+        proposal: Bytes,
+        admitted: AdmittedProposal,
+    ) -> oneshot::Receiver<OutcomeReceiver> {
         let (taken, is_taken) = oneshot::channel();
         // If this node is stopping, the proposal is dropped, which tells the caller that it is not in the log.
-        drop(self.queue.send(Submission { proposal, admitted, taken: Some(taken) }).await);
+        drop(self.queue.send(QueuedProposal { proposal, admitted, taken: Some(taken) }).await);
         is_taken
     }
 }

@@ -6,47 +6,47 @@ use std::time::Duration;
 use openraft::ServerState;
 
 use super::super::status::StepDownReason;
-use super::journal::Pages;
-use super::leaders::Leader;
-use super::node::Node;
+use super::journal::LeadershipJournalState;
+use super::leaders::LeaderStatus;
+use super::node::ConsensusNode;
 
 /// A step-down within this time of a planned transfer is attributed to that transfer. Slightly longer than the
 /// transfer's timeout.
-const INTENDED: Duration = Duration::from_secs(4);
+const INTENT_LIFETIME: Duration = Duration::from_secs(4);
 
-impl Node {
+impl ConsensusNode {
     /// Records the current leader. Call this whenever the leader status changes.
-    pub(super) fn note_leader(&self) {
+    pub(super) fn record_leader(&self) {
         let Some(metrics) = self.raft_metrics() else { return };
-        let verdict = self.leaders.leader();
+        let status = self.leaders.leader();
         let (own, term) = (self.id(), metrics.current_term);
-        let (now, why) = match verdict {
-            Leader::Here => (Some((own, term)), String::new()),
-            Leader::There(target) => (Some((target.id, term)), String::new()),
-            Leader::Unknown(why) | Leader::Lost(why) => (None, why),
+        let (now, why) = match status {
+            LeaderStatus::Local => (Some((own, term)), String::new()),
+            LeaderStatus::Remote(target) => (Some((target.id, term)), String::new()),
+            LeaderStatus::Unknown(why) | LeaderStatus::Lost(why) => (None, why),
         };
-        let mut pages = self.journal.pages();
-        let before = pages.leader;
+        let mut journal = self.journal.lock();
+        let before = journal.leader;
         // Compare only the node ids, because the term rises shortly before the status changes.
         if now.map(|(leader, _)| leader) == before.map(|(leader, _)| leader) {
             return;
         }
-        pages.leader = now;
-        if let Some((former, led_in)) = before {
+        journal.leader = now;
+        if let Some((former, former_term)) = before {
             if former == own {
-                self.note_step_down(&mut pages, led_in, metrics.state == ServerState::Leader);
+                self.record_step_down(&mut journal, former_term, metrics.state == ServerState::Leader);
             } else {
                 let why = if why.is_empty() { "another node was elected".to_owned() } else { why };
                 if now.is_none() {
-                    pages.counts.losses += 1;
+                    journal.counts.losses += 1;
                     tracing::warn!(former = %former, term, reason = why, "lost the leader");
                 }
-                pages.former = Some((former, why));
+                journal.former = Some((former, why));
             }
         }
         if let Some((leader, term)) = now {
-            pages.counts.changes += 1;
-            let (former, reason) = match &pages.former {
+            journal.counts.changes += 1;
+            let (former, reason) = match &journal.former {
                 None => ("none".to_owned(), "this node had no previous leader".to_owned()),
                 Some((former, why)) => (former.to_string(), why.clone()),
             };
@@ -58,18 +58,18 @@ impl Node {
         }
     }
 
-    fn note_step_down(&self, pages: &mut Pages, led_in: u64, by_its_own_word: bool) {
-        let reason = match pages.intent.take() {
-            Some((reason, at)) if at.elapsed() < INTENDED => reason,
-            _ if by_its_own_word => StepDownReason::NoMajority,
+    fn record_step_down(&self, journal: &mut LeadershipJournalState, former_term: u64, is_raft_leader: bool) {
+        let reason = match journal.intent.take() {
+            Some((reason, at)) if at.elapsed() < INTENT_LIFETIME => reason,
+            _ if is_raft_leader => StepDownReason::NoMajority,
             _ => StepDownReason::Overtaken,
         };
-        if let Some(count) = pages.counts.step_downs.get_mut(reason.number()) {
+        if let Some(count) = journal.counts.step_downs.get_mut(reason.index()) {
             *count += 1;
         }
-        pages.former = Some((self.id(), reason.text().to_owned()));
-        let sync = self.storage.log.sync_pace().map(|pace| pace.median);
-        let (term, label) = (led_in, reason.label());
+        journal.former = Some((self.id(), reason.text().to_owned()));
+        let sync = self.storage.log.sync_latency().map(|pace| pace.median);
+        let (term, label) = (former_term, reason.label());
         match reason {
             StepDownReason::Asked | StepDownReason::Removal | StepDownReason::Shutdown => {
                 tracing::info!(term, label, "this node is no longer the leader: {}", reason.text());

@@ -7,19 +7,19 @@ use anyhow::{Context, bail, ensure};
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::super::hooks::RarePath;
+use super::super::hooks::ConsensusRarePath;
 use super::super::status::StepDownReason;
 use super::RaftNode;
-use super::node::Node;
+use super::node::ConsensusNode;
 
 /// How long a successor may take to be elected.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 /// A successor may lack at most this many entries, because it must receive them first. They take an estimated tenth of
 /// a second.
-pub(super) const CAUGHT_UP: u64 = 1_000;
+pub(super) const MAX_SUCCESSOR_LAG: u64 = 1_000;
 
 /// Transfers leadership to the most caught-up voter, if this node leads.
-pub(super) async fn leave(node: &Arc<Node>) -> anyhow::Result<()> {
+pub(super) async fn before_shutdown(node: &Arc<ConsensusNode>) -> anyhow::Result<()> {
     let Some(raft) = node.raft.get() else { return Ok(()) };
     if !node.submissions.leads() {
         return Ok(());
@@ -34,34 +34,37 @@ pub(super) async fn leave(node: &Arc<Node>) -> anyhow::Result<()> {
 /// When there is no successor, or none takes over in time. A lagging voter is refused, because writes would stall until
 /// it catches up or another node is elected.
 pub(super) async fn hand_over(
-    node: &Arc<Node>,
+    node: &Arc<ConsensusNode>,
     raft: &RaftNode,
     to: Option<u64>,
-    why: StepDownReason,
+    reason: StepDownReason,
 ) -> anyhow::Result<u64> {
     let successor = match to {
         Some(to) if to == node.id().0 => return Ok(to),
         Some(to) => {
             ensure!(is_voter(raft, to), "node {to} is not a voter: `ringmaster cluster status` lists the voters");
-            ensure!(hears(node, raft, to), "node {to} does not respond: start it first, or choose another node");
-            let lacks = lacks(raft, to);
             ensure!(
-                lacks.is_some_and(|entries| entries <= CAUGHT_UP),
+                is_responsive(node, raft, to),
+                "node {to} does not respond: start it first, or choose another node"
+            );
+            let lag = lag(raft, to);
+            ensure!(
+                lag.is_some_and(|entries| entries <= MAX_SUCCESSOR_LAG),
                 "node {to} is missing {} of the log: choose another node, or wait until it has caught up",
-                lacks.map_or_else(|| "an unknown part".to_owned(), |entries| format!("{entries} entries"))
+                lag.map_or_else(|| "an unknown part".to_owned(), |entries| format!("{entries} entries"))
             );
             to
         }
         None => most_caught_up(node, raft).context("no other voter is up to take over leadership")?,
     };
-    node.journal.intend(why);
+    node.journal.expect_step_down(reason);
     raft.trigger().transfer_leader(successor).await.context("consensus has stopped")?;
     let mut metrics = raft.metrics();
     let handed_over = async {
         loop {
             let leader = metrics.borrow_watched().current_leader;
             if let Some(leader) = leader.filter(|leader| *leader != node.id().0) {
-                RarePath::LeadershipTransferred.reached();
+                ConsensusRarePath::LeadershipTransferred.reached();
                 return Ok(leader);
             }
             metrics.changed().await.context("consensus has stopped")?;
@@ -76,23 +79,23 @@ pub(super) fn is_voter(raft: &RaftNode, id: u64) -> bool {
 }
 
 /// Whether a member has recently responded to this leader.
-pub(super) fn hears(node: &Node, raft: &RaftNode, id: u64) -> bool {
+pub(super) fn is_responsive(node: &ConsensusNode, raft: &RaftNode, id: u64) -> bool {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
-    let heard = metrics.heartbeat.as_ref().and_then(|all| all.iter().find(|(other, _)| **other == id));
-    heard.and_then(|(_, at)| at.as_ref()).is_some_and(|at| at.elapsed() < node.leaders.patience())
+    let heartbeat = metrics.heartbeat.as_ref().and_then(|all| all.iter().find(|(other, _)| **other == id));
+    heartbeat.and_then(|(_, at)| at.as_ref()).is_some_and(|at| at.elapsed() < node.leaders.timeout())
 }
 
 /// How many entries of this leader's log a member has not confirmed, where that is known.
-pub(super) fn lacks(raft: &RaftNode, id: u64) -> Option<u64> {
+pub(super) fn lag(raft: &RaftNode, id: u64) -> Option<u64> {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
     let (_, matched) = metrics.replication.as_ref()?.iter().find(|(other, _)| **other == id)?;
     Some(metrics.last_log_index?.saturating_sub((*matched)?.index))
 }
 
-fn most_caught_up(node: &Node, raft: &RaftNode) -> Option<u64> {
+fn most_caught_up(node: &ConsensusNode, raft: &RaftNode) -> Option<u64> {
     let voters: Vec<u64> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
-    let alive = voters.into_iter().filter(|id| *id != node.id().0 && hears(node, raft, *id));
-    alive.min_by_key(|id| lacks(raft, *id).unwrap_or(u64::MAX))
+    let alive = voters.into_iter().filter(|id| *id != node.id().0 && is_responsive(node, raft, *id));
+    alive.min_by_key(|id| lag(raft, *id).unwrap_or(u64::MAX))
 }

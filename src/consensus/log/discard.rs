@@ -5,9 +5,9 @@ use std::io;
 use openraft::EntryPayload;
 
 use super::super::records::{self, EntryRecord};
-use super::super::types::{Entry, LogId};
+use super::super::types::{LogId, RaftEntry};
 use super::LogStore;
-use super::medium::Batch;
+use super::backend::LogBatch;
 
 impl LogStore {
     /// Whether an entry from `index` on changes the membership.
@@ -24,11 +24,11 @@ impl LogStore {
     }
 
     /// Durably replaces an entry with a blank one, and returns that. No node may have applied or received the entry.
-    pub(crate) async fn discard(&self, log_id: LogId) -> io::Result<Entry> {
-        let (blank, mut batch) = (Entry { log_id, payload: EntryPayload::Blank }, Batch::default());
+    pub(crate) async fn discard(&self, log_id: LogId) -> io::Result<RaftEntry> {
+        let (blank, mut batch) = (RaftEntry { log_id, payload: EntryPayload::Blank }, LogBatch::default());
         batch.put(log_id.index, records::seal(&log_id.index.to_be_bytes(), &EntryRecord::from(&blank)));
         self.write(batch)?;
-        self.0.recent.cut(0);
+        self.0.recent.truncate(0);
         self.0.flusher.sync().await?;
         Ok(blank)
     }

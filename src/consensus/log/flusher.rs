@@ -20,55 +20,55 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::super::damage;
-use super::super::hooks::Bug;
-use super::super::stopper::Stopper;
+use super::super::hooks::ConsensusBug;
+use super::super::stopper::NodeStopper;
 use super::super::types::IoFlushed;
-use super::pace::{Pace, SyncPace};
+use super::sync_latency::{SyncLatency, SyncLatencyTracker};
 use ringmaster_platform::{host, task};
 use ringmaster_telemetry::Histogram;
 use ringmaster_types::simulation::tuned;
 
 /// Blocks until everything that was written before the call is durable. An error says what failed.
-type SyncLog = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
+type LogSyncFn = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
-pub(super) struct Flusher {
-    shared: Arc<Shared>,
+pub(super) struct LogFlusher {
+    shared: Arc<LogFlusherState>,
     thread: Option<JoinHandle<()>>,
 }
 
-pub(super) struct FlusherOptions {
+pub(super) struct LogFlusherOptions {
     /// A test switch: every sync takes this much longer.
     pub sync_delay: Option<Duration>,
-    pub stopper: Stopper,
+    pub stopper: NodeStopper,
 }
 
-struct Shared {
-    queue: Mutex<Queue>,
-    arrived: Condvar,
+struct LogFlusherState {
+    queue: Mutex<LogSyncQueue>,
+    wake_thread: Condvar,
     /// Used only in the simulator.
-    arrived_for_task: Notify,
+    wake_task: Notify,
     syncs: AtomicU64,
     /// One more than the last entry that was appended by this process and synced.
     synced: AtomicU64,
-    pace: Pace,
-    options: FlusherOptions,
+    latency: SyncLatencyTracker,
+    options: LogFlusherOptions,
 }
 
 #[derive(Default)]
-struct Queue {
+struct LogSyncQueue {
     /// Bounded by the number of appends and votes that openraft has in flight.
-    waiting: Vec<Waiter>,
+    waiting: Vec<LogSyncWaiter>,
     closed: bool,
 }
 
-enum Waiter {
+enum LogSyncWaiter {
     /// Carries the index of the last appended entry.
     Append(IoFlushed, Option<u64>),
     Vote(oneshot::Sender<io::Result<()>>),
 }
 
-impl Waiter {
-    fn complete(self, shared: &Shared, result: io::Result<()>) {
+impl LogSyncWaiter {
+    fn complete(self, shared: &LogFlusherState, result: io::Result<()>) {
         match self {
             Self::Append(callback, last) => {
                 if let (Ok(()), Some(last)) = (&result, last) {
@@ -82,24 +82,24 @@ impl Waiter {
     }
 }
 
-impl Flusher {
-    pub(super) fn start(sync: SyncLog, options: FlusherOptions) -> Self {
-        let shared = Arc::new(Shared {
+impl LogFlusher {
+    pub(super) fn start(sync: LogSyncFn, options: LogFlusherOptions) -> Self {
+        let shared = Arc::new(LogFlusherState {
             queue: Mutex::default(),
-            arrived: Condvar::new(),
-            arrived_for_task: Notify::new(),
+            wake_thread: Condvar::new(),
+            wake_task: Notify::new(),
             syncs: AtomicU64::new(0),
             synced: AtomicU64::new(0),
-            pace: Pace::new(),
+            latency: SyncLatencyTracker::new(),
             options,
         });
-        let rounds = SyncRounds { shared: Arc::clone(&shared), failure: None };
+        let rounds = LogSyncRounds { shared: Arc::clone(&shared), failure: None };
         let thread = if host::is_simulated() {
-            drop(task::spawn(in_task(rounds, sync)));
+            drop(task::spawn(run_task(rounds, sync)));
             None
         } else {
             let thread = std::thread::Builder::new().name("raft-log-sync".into());
-            let started = thread.spawn(move || on_thread(rounds, &sync));
+            let started = thread.spawn(move || run_thread(rounds, &sync));
             Some(started.expect("a process that can start can start one more thread"))
         };
         Self { shared, thread }
@@ -107,8 +107,12 @@ impl Flusher {
 
     /// Calls back once everything written before this call is on the disk.
     pub(super) fn sync_then(&self, callback: IoFlushed, last: Option<u64>) {
-        let waiter = Waiter::Append(callback, last);
-        if Bug::NoAppendSync.is_injected() { waiter.complete(&self.shared, Ok(())) } else { self.enqueue(waiter) }
+        let waiter = LogSyncWaiter::Append(callback, last);
+        if ConsensusBug::NoAppendSync.is_injected() {
+            waiter.complete(&self.shared, Ok(()))
+        } else {
+            self.enqueue(waiter)
+        }
     }
 
     /// The last entry that this process has appended and synced.
@@ -117,14 +121,14 @@ impl Flusher {
     }
 
     /// Records that the entries after `last` were durably truncated. No append may be in progress.
-    pub(super) fn cut(&self, last: Option<u64>) {
+    pub(super) fn truncate(&self, last: Option<u64>) {
         self.shared.synced.fetch_min(last.map_or(0, |last| last + 1), Ordering::Relaxed);
     }
 
     /// Returns once everything written before this call is on the disk.
     pub(super) async fn sync(&self) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
-        self.enqueue(Waiter::Vote(sender));
+        self.enqueue(LogSyncWaiter::Vote(sender));
         receiver.await.unwrap_or_else(|_| Err(io::Error::other("the Raft log is closing")))
     }
 
@@ -133,22 +137,22 @@ impl Flusher {
     }
 
     /// The latency of recent syncs, or `None` if there were none.
-    pub(super) fn pace(&self) -> Option<SyncPace> {
-        self.shared.pace.of_late(Instant::now())
+    pub(super) fn latency(&self) -> Option<SyncLatency> {
+        self.shared.latency.recent(Instant::now())
     }
 
     /// How long each sync took, in seconds.
     pub(super) fn durations(&self) -> Histogram {
-        self.shared.pace.all()
+        self.shared.latency.histogram()
     }
 
-    fn enqueue(&self, waiter: Waiter) {
+    fn enqueue(&self, waiter: LogSyncWaiter) {
         self.shared.lock().waiting.push(waiter);
         self.shared.notify();
     }
 }
 
-impl Drop for Flusher {
+impl Drop for LogFlusher {
     fn drop(&mut self) {
         self.shared.lock().closed = true;
         self.shared.notify();
@@ -160,29 +164,29 @@ impl Drop for Flusher {
     }
 }
 
-impl Shared {
-    fn lock(&self) -> parking_lot::MutexGuard<'_, Queue> {
+impl LogFlusherState {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, LogSyncQueue> {
         self.queue.lock()
     }
 
     fn notify(&self) {
-        self.arrived.notify_one();
-        self.arrived_for_task.notify_one();
+        self.wake_thread.notify_one();
+        self.wake_task.notify_one();
     }
 }
 
 /// The bookkeeping around each sync, common to the thread and the simulator's task.
-struct SyncRounds {
-    shared: Arc<Shared>,
+struct LogSyncRounds {
+    shared: Arc<LogFlusherState>,
     failure: Option<String>,
 }
 
-impl SyncRounds {
+impl LogSyncRounds {
     /// Starts timing a sync. Returns false after a failed sync, which is never retried.
     fn begin(&self) -> bool {
         let synced = self.failure.is_none();
         if synced {
-            self.shared.pace.begin(Instant::now());
+            self.shared.latency.begin(Instant::now());
         }
         synced
     }
@@ -193,11 +197,11 @@ impl SyncRounds {
             self.shared.options.stopper.stop(message.clone());
             self.failure = Some(message);
         }
-        self.shared.pace.end(Instant::now());
+        self.shared.latency.end(Instant::now());
         self.shared.syncs.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn tell(&self, waiting: Vec<Waiter>) {
+    fn complete_all(&self, waiting: Vec<LogSyncWaiter>) {
         for waiter in waiting {
             waiter
                 .complete(&self.shared, self.failure.clone().map_or(Ok(()), |message| Err(io::Error::other(message))));
@@ -205,13 +209,13 @@ impl SyncRounds {
     }
 }
 
-fn on_thread(mut rounds: SyncRounds, sync: &SyncLog) {
+fn run_thread(mut rounds: LogSyncRounds, sync: &LogSyncFn) {
     let shared = Arc::clone(&rounds.shared);
     loop {
         let waiting = {
             let mut queue = shared.lock();
             while queue.waiting.is_empty() && !queue.closed {
-                shared.arrived.wait(&mut queue);
+                shared.wake_thread.wait(&mut queue);
             }
             if queue.waiting.is_empty() {
                 return;
@@ -224,11 +228,11 @@ fn on_thread(mut rounds: SyncRounds, sync: &SyncLog) {
             }
             rounds.end(sync());
         }
-        rounds.tell(waiting);
+        rounds.complete_all(waiting);
     }
 }
 
-async fn in_task(mut rounds: SyncRounds, sync: SyncLog) {
+async fn run_task(mut rounds: LogSyncRounds, sync: LogSyncFn) {
     let shared = Arc::clone(&rounds.shared);
     loop {
         let (waiting, closed) = {
@@ -240,7 +244,7 @@ async fn in_task(mut rounds: SyncRounds, sync: SyncLog) {
                 return;
             }
             // `Notify` stores a notification that arrived after the check.
-            shared.arrived_for_task.notified().await;
+            shared.wake_task.notified().await;
             continue;
         }
         if rounds.begin() {
@@ -253,7 +257,7 @@ async fn in_task(mut rounds: SyncRounds, sync: SyncLog) {
             tokio::time::sleep(after).await;
             rounds.end(result.unwrap_or_else(|error| Err(error.to_string())));
         }
-        rounds.tell(waiting);
+        rounds.complete_all(waiting);
     }
 }
 
@@ -263,7 +267,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_failed_sync_is_final_and_stops_the_node() {
-        let stopper = Stopper::new();
+        let stopper = NodeStopper::new();
         let calls = Arc::new(AtomicU64::new(0));
         let counted = Arc::clone(&calls);
         let sync = move || match counted.fetch_add(1, Ordering::Relaxed) {
@@ -271,8 +275,8 @@ mod tests {
             1 => Err("cannot sync /disk: IO error: it is gone".to_owned()),
             _ => Ok(()),
         };
-        let options = FlusherOptions { sync_delay: None, stopper: stopper.clone() };
-        let flusher = Flusher::start(Arc::new(sync), options);
+        let options = LogFlusherOptions { sync_delay: None, stopper: stopper.clone() };
+        let flusher = LogFlusher::start(Arc::new(sync), options);
         flusher.sync().await.unwrap();
         for _ in 0..3 {
             let error = flusher.sync().await.unwrap_err().to_string();

@@ -5,17 +5,17 @@
 //!
 //! `backend` abstracts the storage engine. All rows are sealed records (`records`).
 
+mod backend;
 mod discard;
 mod flusher;
-mod length;
-mod medium;
 #[cfg(feature = "simulation")]
 mod model;
 mod on_disk;
-mod pace;
 mod promise;
 mod reader;
 mod recent;
+mod retention;
+mod sync_latency;
 #[cfg(test)]
 mod tests;
 mod torn_tail;
@@ -34,77 +34,77 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use self::flusher::{Flusher, FlusherOptions};
-pub use self::length::KeepLog;
-use self::length::Milestones;
-use self::medium::{Batch, Mark, Medium};
-use self::on_disk::OnDisk;
-pub(crate) use self::pace::SyncPace;
-use self::promise::Claim;
+use self::backend::{LogBackend, LogBatch, LogMark};
+use self::flusher::{LogFlusher, LogFlusherOptions};
+use self::on_disk::RocksLogBackend;
+use self::promise::DurabilityClaim;
 pub use self::promise::LogPromise;
-use self::reader::Whole;
-use self::recent::Recent;
-use super::acknowledged::Acknowledged;
+use self::reader::VerifiedLog;
+use self::recent::LogTailCache;
+use self::retention::LogMilestones;
+pub use self::retention::LogRetention;
+pub(crate) use self::sync_latency::SyncLatency;
+use super::acknowledged::AckPosition;
 use super::damage;
-use super::hooks::{Bug, RarePath};
-use super::records::{self, AcknowledgedRecord, EntryRecord, LogIdRecord, RecollectionsRecord, VoteRecord};
-use super::stopper::Stopper;
-use super::tasks::Tasks;
-use super::types::{Entry, IoFlushed, LogId, TypeConfig, Vote};
+use super::hooks::{ConsensusBug, ConsensusRarePath};
+use super::records::{self, EntryRecord, LogIdRecord, PeerAckRecord, PeerAcksRecord, VoteRecord};
+use super::stopper::NodeStopper;
+use super::tasks::TaskSpawner;
+use super::types::{IoFlushed, LogId, RaftEntry, TypeConfig, Vote};
 use ringmaster_domain::NodeId;
 use ringmaster_telemetry::Histogram;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
-use ringmaster_types::record::Message;
+use ringmaster_types::record::RecordMessage;
 use ringmaster_types::simulation::observe;
 
-pub(crate) struct LogOptions {
+pub(crate) struct RaftLogOptions {
     pub dir: PathBuf,
     /// Used in error messages.
     pub node_id: u64,
     pub max_read_bytes: usize,
     pub sync_delay: Option<Duration>,
-    pub stopper: Stopper,
+    pub stopper: NodeStopper,
     /// Runs the log's blocking work.
-    pub tasks: Tasks,
+    pub tasks: TaskSpawner,
 }
 
 /// The Raft log. Cheap to clone; the backend closes with the last clone.
 #[derive(Clone)]
-pub(crate) struct LogStore(Arc<Inner>);
+pub(crate) struct LogStore(Arc<LogStoreInner>);
 
-struct Inner {
+struct LogStoreInner {
     // Declared before the backend, so that the sync thread ends before the backend closes.
-    flusher: Flusher,
-    medium: Arc<dyn Medium>,
-    ends: Mutex<Ends>,
+    flusher: LogFlusher,
+    backend: Arc<dyn LogBackend>,
+    positions: Mutex<LogPositions>,
     grown: Notify,
-    recent: Recent,
-    milestones: Mutex<Milestones>,
+    recent: LogTailCache,
+    milestones: Mutex<LogMilestones>,
     max_read_bytes: usize,
-    damage: Damage,
-    tasks: Tasks,
+    damage: LogDamageReporter,
+    tasks: TaskSpawner,
     appended_bytes: Arc<AtomicU64>,
 }
 
 /// The log's bounds, vote and commit position. Cached in memory, because openraft reads them often.
 #[derive(Clone, Debug, Default)]
-struct Ends {
+struct LogPositions {
     purged: Option<LogId>,
     last: Option<LogId>,
     vote: Option<Vote>,
     committed: Option<LogId>,
     /// The value of `committed` that was last written to the disk.
-    marked: Option<LogId>,
+    stored_committed: Option<LogId>,
     /// The index of the first entry appended to the empty log. It is 0 except in openraft's test suite.
-    begins: u64,
+    start_index: u64,
     /// Counts purges and truncations. Incremented before the entries are removed.
-    cuts: u64,
+    removals: u64,
 }
 
-impl Ends {
+impl LogPositions {
     /// The first index that is not purged.
     fn first(&self) -> u64 {
-        self.purged.map_or(self.begins, |id| id.index + 1)
+        self.purged.map_or(self.start_index, |id| id.index + 1)
     }
 
     /// The part of a range that the log has.
@@ -123,10 +123,11 @@ impl LogStore {
     ///
     /// # Errors
     /// As [`Self::with_backend`], and when RocksDB cannot be opened.
-    pub(crate) fn open(shared: &ringmaster_rocks::Shared, options: LogOptions) -> anyhow::Result<Self> {
-        let damage = Damage::of(&options);
-        let medium = open_medium(shared, &options.dir).map_err(|error| anyhow::anyhow!(damage.explain_open(&error)))?;
-        Self::on(medium, options)
+    pub(crate) fn open(rocks: &ringmaster_rocks::RocksOptionsFactory, options: RaftLogOptions) -> anyhow::Result<Self> {
+        let damage = LogDamageReporter::new(&options);
+        let backend =
+            open_backend(rocks, &options.dir).map_err(|error| anyhow::anyhow!(damage.explain_open(&error)))?;
+        Self::with_backend(backend, options)
     }
 
     /// Opens the log on a backend and verifies every entry, so that damage is found before it does harm.
@@ -134,24 +135,24 @@ impl LogStore {
     ///
     /// # Errors
     /// When the log cannot be read or is damaged. Nothing is deleted or repaired then.
-    fn on(medium: Arc<dyn Medium>, options: LogOptions) -> anyhow::Result<Self> {
-        let damage = Damage::of(&options);
-        let Whole { ends, milestones, bytes } =
-            reader::check_whole(&*medium).map_err(|what| anyhow::anyhow!(damage.explain(&what)))?;
+    fn with_backend(backend: Arc<dyn LogBackend>, options: RaftLogOptions) -> anyhow::Result<Self> {
+        let damage = LogDamageReporter::new(&options);
+        let VerifiedLog { positions, milestones, bytes } =
+            reader::verify_log(&*backend).map_err(|what| anyhow::anyhow!(damage.explain(&what)))?;
         // A weak reference, so that the backend closes with the log even if the flusher is a task that ends later.
-        let weak = Arc::downgrade(&medium);
+        let weak = Arc::downgrade(&backend);
         let sync = move || match weak.upgrade() {
-            Some(medium) if !is_injected(InjectedBug::NoLogSync) => medium.sync(),
+            Some(backend) if !is_injected(InjectedBug::NoLogSync) => backend.sync(),
             Some(_) => Ok(()),
             None => Err("the Raft log is closed".to_owned()),
         };
-        let LogOptions { sync_delay, stopper, max_read_bytes, tasks, .. } = options;
-        Ok(Self(Arc::new(Inner {
-            flusher: Flusher::start(Arc::new(sync), FlusherOptions { sync_delay, stopper }),
-            medium,
-            ends: Mutex::new(ends),
+        let RaftLogOptions { sync_delay, stopper, max_read_bytes, tasks, .. } = options;
+        Ok(Self(Arc::new(LogStoreInner {
+            flusher: LogFlusher::start(Arc::new(sync), LogFlusherOptions { sync_delay, stopper }),
+            backend,
+            positions: Mutex::new(positions),
             grown: Notify::new(),
-            recent: Recent::default(),
+            recent: LogTailCache::default(),
             milestones: Mutex::new(milestones),
             max_read_bytes,
             damage,
@@ -165,11 +166,15 @@ impl LogStore {
     /// # Errors
     /// When the disk fails.
     pub(crate) fn initialize(self, vote: &Vote, purged: LogId) -> io::Result<()> {
-        let mut batch = Batch::default();
-        batch.set_mark(Mark::Vote, seal_mark(Mark::Vote, &VoteRecord::from(vote)));
-        batch.set_mark(Mark::Purged, seal_mark(Mark::Purged, &LogIdRecord::from(&purged)));
+        let mut batch = LogBatch::default();
+        batch.set_mark(LogMark::Vote, seal_mark(LogMark::Vote, &VoteRecord::from(vote)));
+        batch.set_mark(LogMark::Purged, seal_mark(LogMark::Purged, &LogIdRecord::from(&purged)));
         self.write(batch)?;
-        if Bug::NoRecoveredLogSync.is_injected() { Ok(()) } else { self.0.medium.sync().map_err(io::Error::other) }
+        if ConsensusBug::NoRecoveredLogSync.is_injected() {
+            Ok(())
+        } else {
+            self.0.backend.sync().map_err(io::Error::other)
+        }
     }
 
     /// How often the log was synced since it was opened.
@@ -178,8 +183,8 @@ impl LogStore {
     }
 
     /// The latency of recent syncs, or `None` if there were none.
-    pub(crate) fn sync_pace(&self) -> Option<SyncPace> {
-        self.0.flusher.pace()
+    pub(crate) fn sync_latency(&self) -> Option<SyncLatency> {
+        self.0.flusher.latency()
     }
 
     /// The durations of all syncs since the log was opened, in seconds.
@@ -199,26 +204,26 @@ impl LogStore {
 
     /// The last entry outside the retention limits on age and size. Call this once a second; the calls determine how
     /// precisely ages are known.
-    pub(crate) fn outlived(&self, keep: KeepLog) -> Option<u64> {
+    pub(crate) fn last_expired(&self, retention: LogRetention) -> Option<u64> {
         let (bytes, now) = (self.appended_bytes(), Instant::now());
         let mut milestones = self.0.milestones.lock();
-        if let Some(last) = self.ends().last {
-            milestones.pass(last.index, bytes, now);
+        if let Some(last) = self.positions().last {
+            milestones.record(last.index, bytes, now);
         }
-        milestones.outlived(bytes, now, keep)
+        milestones.last_expired(bytes, now, retention)
     }
 
     /// How far this node knows the log to be committed.
     pub(crate) fn committed(&self) -> Option<LogId> {
-        self.ends().committed
+        self.positions().committed
     }
 
     /// Returns once the log has an entry after `last`.
-    pub(crate) async fn grows_beyond(&self, last: Option<LogId>) {
+    pub(crate) async fn wait_for_entry_after(&self, last: Option<LogId>) {
         loop {
             // Subscribe before checking, so that no append is missed.
             let grown = self.0.grown.notified();
-            if self.ends().last > last {
+            if self.positions().last > last {
                 return;
             }
             grown.await;
@@ -227,43 +232,44 @@ impl LogStore {
 
     /// The index of the last purged entry.
     pub(crate) fn purged_index(&self) -> Option<u64> {
-        self.ends().purged.map(|id| id.index)
+        self.positions().purged.map(|id| id.index)
     }
 
     /// The index of the last entry, even if it is purged.
     pub(crate) fn last_index(&self) -> Option<u64> {
-        let ends = self.ends();
-        ends.last.or(ends.purged).map(|id| id.index)
+        let positions = self.positions();
+        positions.last.or(positions.purged).map(|id| id.index)
     }
 
     /// The vote and the last entry, synced or not, for comparison with this node's acknowledgements.
-    pub(crate) fn held(&self) -> Acknowledged {
-        let ends = self.ends();
-        let index = ends.last.or(ends.purged).map(|id| id.index);
-        ends.vote
+    pub(crate) fn stored_position(&self) -> AckPosition {
+        let positions = self.positions();
+        let index = positions.last.or(positions.purged).map(|id| id.index);
+        positions
+            .vote
             .as_ref()
-            .map_or(Acknowledged { index, ..Acknowledged::default() }, |vote| Acknowledged::new(vote, index))
+            .map_or(AckPosition { index, ..AckPosition::default() }, |vote| AckPosition::new(vote, index))
     }
 
     /// If the last vote elected this node, `own`, returns the synced position up to which it counts itself towards the
     /// quorum.
-    pub(crate) fn leads_up_to(&self, own: NodeId) -> Option<Acknowledged> {
-        let vote = self.ends().vote.filter(|vote| vote.committed && vote.leader_id.node_id == own.0)?;
-        Some(Acknowledged::new(&vote, self.0.flusher.synced_upto()))
+    pub(crate) fn leads_up_to(&self, own: NodeId) -> Option<AckPosition> {
+        let vote = self.positions().vote.filter(|vote| vote.committed && vote.leader_id.node_id == own.0)?;
+        Some(AckPosition::new(&vote, self.0.flusher.synced_upto()))
     }
 
     /// Reads the stored acknowledgements of the other members.
     ///
     /// # Errors
     /// When the record is damaged.
-    pub(crate) fn recollections(&self) -> anyhow::Result<BTreeMap<NodeId, Acknowledged>> {
-        let record = read_mark::<RecollectionsRecord>(&*self.0.medium, Mark::Recollections);
+    pub(crate) fn read_peer_acks(&self) -> anyhow::Result<BTreeMap<NodeId, AckPosition>> {
+        let record = read_mark::<PeerAcksRecord>(&*self.0.backend, LogMark::PeerAcks);
         let record = record.map_err(|what| anyhow::anyhow!(self.0.damage.explain(&what)))?;
-        let points = record.into_iter().flat_map(|record| record.of);
-        Ok(points
-            .map(|point| {
-                let AcknowledgedRecord { member, term, leader, index } = point;
-                (NodeId(member), Acknowledged { term, leader, index })
+        let acks = record.into_iter().flat_map(|record| record.of);
+        Ok(acks
+            .map(|ack| {
+                let PeerAckRecord { member, term, leader, index } = ack;
+                (NodeId(member), AckPosition { term, leader, index })
             })
             .collect())
     }
@@ -273,37 +279,37 @@ impl LogStore {
     ///
     /// # Errors
     /// When the disk fails.
-    pub(crate) fn write_recollections(&self, of: &BTreeMap<NodeId, Acknowledged>) -> io::Result<()> {
-        let record = |(member, point): (&NodeId, &Acknowledged)| {
-            let Acknowledged { term, leader, index } = *point;
-            AcknowledgedRecord { member: member.0, term, leader, index }
+    pub(crate) fn write_peer_acks(&self, acks: &BTreeMap<NodeId, AckPosition>) -> io::Result<()> {
+        let record = |(member, ack): (&NodeId, &AckPosition)| {
+            let AckPosition { term, leader, index } = *ack;
+            PeerAckRecord { member: member.0, term, leader, index }
         };
-        let record = RecollectionsRecord { of: of.iter().map(record).collect() };
-        let mut batch = Batch::default();
-        batch.set_mark(Mark::Recollections, seal_mark(Mark::Recollections, &record));
+        let record = PeerAcksRecord { of: acks.iter().map(record).collect() };
+        let mut batch = LogBatch::default();
+        batch.set_mark(LogMark::PeerAcks, seal_mark(LogMark::PeerAcks, &record));
         self.write(batch)
     }
 
     /// Whether nothing was ever stored here.
     pub(crate) fn is_pristine(&self) -> bool {
-        let ends = self.ends();
-        ends.vote.is_none() && ends.last.is_none()
+        let positions = self.positions();
+        positions.vote.is_none() && positions.last.is_none()
     }
 
     pub(crate) fn background_errors(&self) -> u64 {
-        self.0.medium.background_errors()
+        self.0.backend.background_errors()
     }
 
-    fn ends(&self) -> Ends {
-        self.0.ends.lock().clone()
+    fn positions(&self) -> LogPositions {
+        self.0.positions.lock().clone()
     }
 
-    fn set_ends(&self, change: impl FnOnce(&mut Ends)) {
-        change(&mut self.0.ends.lock());
+    fn update_positions(&self, change: impl FnOnce(&mut LogPositions)) {
+        change(&mut self.0.positions.lock());
     }
 
     /// Syncs the change that `claim` describes. `bug` is the injected bug that skips this sync.
-    async fn sync(&self, bug: Bug, claim: impl FnOnce() -> Claim) -> io::Result<()> {
+    async fn sync(&self, bug: ConsensusBug, claim: impl FnOnce() -> DurabilityClaim) -> io::Result<()> {
         if !bug.is_injected() {
             self.0.flusher.sync().await?;
         }
@@ -311,8 +317,8 @@ impl LogStore {
         Ok(())
     }
 
-    fn write(&self, batch: Batch) -> io::Result<()> {
-        self.0.medium.write(batch).map_err(|error| {
+    fn write(&self, batch: LogBatch) -> io::Result<()> {
+        self.0.backend.write(batch).map_err(|error| {
             let dir = self.0.damage.dir.display();
             let message = damage::with_remedy(format!("cannot write to the Raft log in {dir}: {error}"));
             self.0.damage.stopper.stop(message.clone());
@@ -325,8 +331,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
-        let ends = self.ends();
-        Ok(LogState { last_purged_log_id: ends.purged, last_log_id: ends.last.or(ends.purged) })
+        let positions = self.positions();
+        Ok(LogState { last_purged_log_id: positions.purged, last_log_id: positions.last.or(positions.purged) })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -334,20 +340,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let mut batch = Batch::default();
-        let record = || seal_mark(Mark::Vote, &VoteRecord::from(vote));
-        batch.set_mark(Mark::Vote, record());
+        let mut batch = LogBatch::default();
+        let record = || seal_mark(LogMark::Vote, &VoteRecord::from(vote));
+        batch.set_mark(LogMark::Vote, record());
         self.write(batch)?;
-        self.sync(Bug::NoVoteSync, || Claim::Mark(Mark::Vote, record())).await?;
-        self.set_ends(|ends| ends.vote = Some(*vote));
-        RarePath::VoteSaved.reached();
+        self.sync(ConsensusBug::NoVoteSync, || DurabilityClaim::Mark(LogMark::Vote, record())).await?;
+        self.update_positions(|positions| positions.vote = Some(*vote));
+        ConsensusRarePath::VoteSaved.reached();
         Ok(())
     }
 
     /// The commit mark is written with the next append, because it only saves work at startup. A stale mark is
     /// harmless: the state stores its applied index, and the leader sends the commit index.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        self.set_ends(|ends| ends.committed = committed);
+        self.update_positions(|positions| positions.committed = committed);
         Ok(())
     }
 
@@ -357,15 +363,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn append<I>(&mut self, entries: I, callback: IoFlushed) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
+        I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut batch = Batch::default();
+        let mut batch = LogBatch::default();
         let (mut recent, mut first, mut last) = (Vec::new(), None, None);
         for entry in entries {
             let index = entry.log_id.index;
             if matches!(&entry.payload, EntryPayload::Membership(change) if change.get_joint_config().len() > 1) {
-                RarePath::JointMembership.reached();
+                ConsensusRarePath::JointMembership.reached();
             }
             first.get_or_insert(index);
             last = Some(entry.log_id);
@@ -373,18 +379,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             recent.push((entry, record.len()));
             batch.put(index, record);
         }
-        self.set_ends(|ends| {
-            if let Some(id) = ends.committed.filter(|id| ends.marked.replace(*id) != Some(*id)) {
-                batch.set_mark(Mark::Committed, seal_mark(Mark::Committed, &LogIdRecord::from(&id)));
+        self.update_positions(|positions| {
+            if let Some(id) = positions.committed.filter(|id| positions.stored_committed.replace(*id) != Some(*id)) {
+                batch.set_mark(LogMark::Committed, seal_mark(LogMark::Committed, &LogIdRecord::from(&id)));
             }
         });
         self.0.appended_bytes.fetch_add(batch.entry_bytes(), Ordering::Relaxed);
         self.write(batch)?;
         self.0.recent.append(recent);
         if let (Some(first), Some(last)) = (first, last) {
-            self.set_ends(|ends| {
-                if ends.last.replace(last).is_none() {
-                    ends.begins = first;
+            self.update_positions(|positions| {
+                if positions.last.replace(last).is_none() {
+                    positions.start_index = first;
                 }
             });
         }
@@ -398,60 +404,60 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// are rare: they follow a change of leader.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         // Update the positions first, so that no reader mistakes the missing entries for damage.
-        self.set_ends(|ends| {
-            let cut = last.or(ends.purged);
-            if ends.last.map(|id| id.index) > cut.map(|id| id.index) {
-                ends.last = cut;
+        self.update_positions(|positions| {
+            let cut = last.or(positions.purged);
+            if positions.last.map(|id| id.index) > cut.map(|id| id.index) {
+                positions.last = cut;
             }
-            ends.cuts += 1;
+            positions.removals += 1;
         });
         let cut = last.map_or(0, |id| id.index + 1);
-        self.0.recent.cut(cut);
-        let mut batch = Batch::default();
+        self.0.recent.truncate(cut);
+        let mut batch = LogBatch::default();
         batch.delete(cut..u64::MAX);
         self.write(batch)?;
-        self.sync(Bug::NoTruncationSync, || Claim::NoEntryFrom(cut)).await?;
-        self.0.flusher.cut(last.map(|id| id.index));
-        RarePath::LogTruncated.reached();
+        self.sync(ConsensusBug::NoTruncationSync, || DurabilityClaim::NoEntryFrom(cut)).await?;
+        self.0.flusher.truncate(last.map(|id| id.index));
+        ConsensusRarePath::LogTruncated.reached();
         Ok(())
     }
 
     /// Entries that come back after a power failure are below the purge mark or are purged again.
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        self.set_ends(|ends| {
-            ends.purged = Some(upto);
-            if ends.last.is_none_or(|last| last.index < upto.index) {
-                ends.last = Some(upto);
+        self.update_positions(|positions| {
+            positions.purged = Some(upto);
+            if positions.last.is_none_or(|last| last.index < upto.index) {
+                positions.last = Some(upto);
             }
-            ends.cuts += 1;
+            positions.removals += 1;
         });
         let end = upto.index + 1;
-        let mut batch = Batch::default();
-        let record = || seal_mark(Mark::Purged, &LogIdRecord::from(&upto));
-        batch.set_mark(Mark::Purged, record());
+        let mut batch = LogBatch::default();
+        let record = || seal_mark(LogMark::Purged, &LogIdRecord::from(&upto));
+        batch.set_mark(LogMark::Purged, record());
         batch.delete(0..end);
         self.write(batch)?;
         // Sync the mark before reclaiming space. The backend may delete files durably, and missing entries above an old
         // mark count as damage.
-        self.sync(Bug::NoPurgeSync, || Claim::Mark(Mark::Purged, record())).await?;
+        self.sync(ConsensusBug::NoPurgeSync, || DurabilityClaim::Mark(LogMark::Purged, record())).await?;
         // Reclaiming may delete many files and sync, so it runs off Raft's thread. It is awaited so that no detached
         // task keeps the backend open. If the node stops first, the next purge reclaims the space.
-        let medium = Arc::clone(&self.0.medium);
-        let _ = self.0.tasks.blocking(move || medium.reclaim(end)).await;
-        RarePath::LogPurged.reached();
+        let backend = Arc::clone(&self.0.backend);
+        let _ = self.0.tasks.blocking(move || backend.reclaim(end)).await;
+        ConsensusRarePath::LogPurged.reached();
         Ok(())
     }
 }
 
 /// Explains damage of the log to the operator, and stops the process.
-struct Damage {
+struct LogDamageReporter {
     dir: PathBuf,
     node_id: u64,
-    stopper: Stopper,
+    stopper: NodeStopper,
 }
 
-impl Damage {
-    fn of(options: &LogOptions) -> Self {
+impl LogDamageReporter {
+    fn new(options: &RaftLogOptions) -> Self {
         Self { dir: options.dir.clone(), node_id: options.node_id, stopper: options.stopper.clone() }
     }
 
@@ -460,7 +466,7 @@ impl Damage {
     }
 
     fn explain_open(&self, error: &anyhow::Error) -> String {
-        match error.downcast_ref::<damage::Damaged>() {
+        match error.downcast_ref::<damage::DamagedStoreError>() {
             Some(damaged) => self.explain(&damaged.what),
             None => format!("cannot open the Raft log: {error:#}"),
         }
@@ -474,20 +480,20 @@ impl Damage {
     }
 }
 
-fn open_medium(shared: &ringmaster_rocks::Shared, dir: &Path) -> anyhow::Result<Arc<dyn Medium>> {
+fn open_backend(rocks: &ringmaster_rocks::RocksOptionsFactory, dir: &Path) -> anyhow::Result<Arc<dyn LogBackend>> {
     #[cfg(feature = "simulation")]
     if ringmaster_platform::host::is_simulated() {
-        return Ok(Arc::new(model::Model::open(dir)?));
+        return Ok(Arc::new(model::SimulatedLogBackend::open(dir)?));
     }
-    Ok(Arc::new(OnDisk::open(shared, dir)?))
+    Ok(Arc::new(RocksLogBackend::open(rocks, dir)?))
 }
 
-fn seal_mark(mark: Mark, record: &impl Message) -> Vec<u8> {
+fn seal_mark(mark: LogMark, record: &impl RecordMessage) -> Vec<u8> {
     records::seal(mark.key(), record)
 }
 
-fn read_mark<M: Message>(medium: &dyn Medium, mark: Mark) -> Result<Option<M>, String> {
+fn read_mark<M: RecordMessage>(backend: &dyn LogBackend, mark: LogMark) -> Result<Option<M>, String> {
     let name = String::from_utf8_lossy(mark.key());
-    let bytes = medium.mark(mark).map_err(|error| format!("mark {name}: {error}"))?;
+    let bytes = backend.mark(mark).map_err(|error| format!("mark {name}: {error}"))?;
     bytes.map(|bytes| records::open(mark.key(), &bytes).map_err(|error| format!("mark {name}: {error}"))).transpose()
 }

@@ -7,27 +7,27 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use super::super::damage;
-use super::medium::{Batch, Look, Mark, Medium, Step};
-use super::promise::{Claim, LogPromise};
+use super::backend::{LogBackend, LogBatch, LogMark, LogOp, LogVisitor};
+use super::promise::{DurabilityClaim, LogPromise};
 use ringmaster_platform::fs;
-use ringmaster_rocks::model::{self, Database};
+use ringmaster_rocks::model::{self, SimulatedDb};
 
 const ENTRIES: &str = "entries";
 const MARKS: &str = "marks";
-/// RocksDB deletes the files of purged entries durably, whether or not the purge mark is synced. This file stands for that:
-/// the entries below the index in it are gone.
+/// RocksDB deletes the files of purged entries durably, whether or not the purge mark is synced. This file stands for
+/// that: the entries below the index in it are gone.
 const RECLAIMED: &str = "RECLAIMED";
 
-pub(super) struct Model {
-    db: Database,
+pub(super) struct SimulatedLogBackend {
+    db: SimulatedDb,
     dir: PathBuf,
     /// The index in `RECLAIMED` when the log was opened. Later purges have deleted their entries in `db` as well.
     reclaimed: u64,
 }
 
-impl Model {
+impl SimulatedLogBackend {
     pub(super) fn open(dir: &Path) -> anyhow::Result<Self> {
-        let db = Database::open(dir).map_err(|error| damage::classify_model(dir, &error))?;
+        let db = SimulatedDb::open(dir).map_err(|error| damage::classify_model(dir, &error))?;
         let reclaimed = match fs::read(dir.join(RECLAIMED)) {
             Err(error) if error.kind() == ErrorKind::NotFound => 0,
             read => decode(&read.with_context(|| format!("cannot read {RECLAIMED}"))?).unwrap_or(0),
@@ -39,10 +39,12 @@ impl Model {
 impl LogPromise {
     /// Whether the log on the caller's disk keeps the promise. A log that cannot be read does not.
     pub fn is_kept(&self) -> bool {
-        let Ok(db) = Database::open_read_only(&self.dir) else { return false };
+        let Ok(db) = SimulatedDb::open_read_only(&self.dir) else { return false };
         match &self.claim {
-            Claim::Mark(mark, record) => db.get(MARKS, mark.key()).is_some_and(|stored| stored[..] == record[..]),
-            Claim::NoEntryFrom(index) => {
+            DurabilityClaim::Mark(mark, record) => {
+                db.get(MARKS, mark.key()).is_some_and(|stored| stored[..] == record[..])
+            }
+            DurabilityClaim::NoEntryFrom(index) => {
                 db.snapshot().rows(ENTRIES).next_back().is_none_or(|(last, _)| last[..] < index.to_be_bytes()[..])
             }
         }
@@ -55,29 +57,29 @@ fn decode(bytes: &[u8]) -> Option<u64> {
     (index == copy).then(|| u64::from_be_bytes(*index))
 }
 
-impl Medium for Model {
-    fn write(&self, batch: Batch) -> Result<(), String> {
-        let mut rows = model::Batch::default();
-        for step in batch.steps {
-            match step {
-                Step::Put(index, record) => rows.put(ENTRIES, index.to_be_bytes(), record),
-                Step::Delete(range) => rows.delete_range(ENTRIES, range.start.to_be_bytes(), range.end.to_be_bytes()),
-                Step::SetMark(mark, record) => rows.put(MARKS, mark.key(), record),
+impl LogBackend for SimulatedLogBackend {
+    fn write(&self, batch: LogBatch) -> Result<(), String> {
+        let mut rows = model::ModelBatch::default();
+        for op in batch.ops {
+            match op {
+                LogOp::Put(index, record) => rows.put(ENTRIES, index.to_be_bytes(), record),
+                LogOp::Delete(range) => rows.delete_range(ENTRIES, range.start.to_be_bytes(), range.end.to_be_bytes()),
+                LogOp::SetMark(mark, record) => rows.put(MARKS, mark.key(), record),
             }
         }
         self.db.write(rows).map_err(|error| error.to_string())
     }
 
-    fn mark(&self, mark: Mark) -> Result<Option<Vec<u8>>, String> {
+    fn mark(&self, mark: LogMark) -> Result<Option<Vec<u8>>, String> {
         Ok(self.db.get(MARKS, mark.key()).map(|record| record.to_vec()))
     }
 
-    fn scan(&self, range: Range<u64>, look: &mut Look<'_>) -> Result<(), String> {
+    fn scan(&self, range: Range<u64>, visit: &mut LogVisitor<'_>) -> Result<(), String> {
         let (start, end) = (range.start.max(self.reclaimed).min(range.end).to_be_bytes(), range.end.to_be_bytes());
         let snapshot = self.db.snapshot();
         for (key, record) in snapshot.range(ENTRIES, Bound::Included(&start[..]), Bound::Excluded(&end[..])) {
             let index = key[..].try_into().map_err(|_| "a key is not a valid log index".to_owned())?;
-            if !look(u64::from_be_bytes(index), record)? {
+            if !visit(u64::from_be_bytes(index), record)? {
                 break;
             }
         }

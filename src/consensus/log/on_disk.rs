@@ -8,9 +8,9 @@ use std::path::Path;
 
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
-use super::super::damage::{self, Damaged};
-use super::medium::{Batch, Look, Mark, Medium, Step};
-use super::torn_tail::{self, Removed};
+use super::super::damage::{self, DamagedStoreError};
+use super::backend::{LogBackend, LogBatch, LogMark, LogOp, LogVisitor};
+use super::torn_tail::{self, RemovedTail};
 
 const ENTRIES: &str = "entries";
 const MARKS: &str = "marks";
@@ -19,28 +19,28 @@ const MARKS: &str = "marks";
 /// again immediately or never.
 const WRITE_BUFFERS: usize = 32 << 20;
 
-pub(super) struct OnDisk(DB);
+pub(super) struct RocksLogBackend(DB);
 
-impl OnDisk {
+impl RocksLogBackend {
     /// Opens the log, and removes a torn tail if that is its only damage.
     ///
     /// # Errors
     /// [`DamagedStoreError`], or the reason why the files cannot be read.
-    pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path) -> anyhow::Result<Self> {
-        let damaged = match Self::open_as_it_is(shared, dir) {
-            Err(error) if error.is::<Damaged>() => error,
+    pub(super) fn open(rocks: &ringmaster_rocks::RocksOptionsFactory, dir: &Path) -> anyhow::Result<Self> {
+        let damaged = match Self::open_without_repair(rocks, dir) {
+            Err(error) if error.is::<DamagedStoreError>() => error,
             opened => return opened,
         };
         let removed = torn_tail::remove(dir)?;
         if removed.is_empty() {
             return Err(damaged);
         }
-        let opened = Self::open_as_it_is(shared, dir);
+        let opened = Self::open_without_repair(rocks, dir);
         if opened.is_err() {
-            removed.iter().try_for_each(Removed::put_back)?;
+            removed.iter().try_for_each(RemovedTail::restore)?;
             return opened;
         }
-        for Removed { file, saved, bytes } in removed {
+        for RemovedTail { file, saved, bytes } in removed {
             tracing::warn!(
                 "{} ended with an incomplete write, probably from a power failure: {} bytes were moved to {}",
                 file.display(),
@@ -51,14 +51,14 @@ impl OnDisk {
         opened
     }
 
-    fn open_as_it_is(shared: &ringmaster_rocks::Shared, dir: &Path) -> anyhow::Result<Self> {
+    fn open_without_repair(rocks: &ringmaster_rocks::RocksOptionsFactory, dir: &Path) -> anyhow::Result<Self> {
         damage::check_manifest(dir)?;
         damage::check_write_ahead_logs(dir)?;
-        let mut database = shared.database(WRITE_BUFFERS);
+        let mut database = rocks.database(WRITE_BUFFERS);
         ringmaster_rocks::refuse_damaged_wal(&mut database);
-        let mut families = vec![ColumnFamilyDescriptor::new("default", shared.column_family(1 << 20))];
+        let mut families = vec![ColumnFamilyDescriptor::new("default", rocks.column_family(1 << 20))];
         for (name, write_buffer) in [(ENTRIES, WRITE_BUFFERS / 4), (MARKS, 1 << 20)] {
-            families.push(ColumnFamilyDescriptor::new(name, shared.column_family(write_buffer)));
+            families.push(ColumnFamilyDescriptor::new(name, rocks.column_family(write_buffer)));
         }
         let db = DB::open_cf_descriptors(&database, dir, families);
         let db = db.map_err(|error| damage::classify(dir, error.as_ref()))?;
@@ -79,29 +79,29 @@ impl OnDisk {
     }
 }
 
-impl Medium for OnDisk {
-    fn write(&self, batch: Batch) -> Result<(), String> {
+impl LogBackend for RocksLogBackend {
+    fn write(&self, batch: LogBatch) -> Result<(), String> {
         let (entries, marks) = (self.entries(), self.marks());
         let mut rows = WriteBatch::default();
-        for step in batch.steps {
-            match step {
-                Step::Put(index, record) => rows.put_cf(entries, index.to_be_bytes(), record),
-                Step::Delete(range) => {
+        for op in batch.ops {
+            match op {
+                LogOp::Put(index, record) => rows.put_cf(entries, index.to_be_bytes(), record),
+                LogOp::Delete(range) => {
                     // No key is as large as this one, so that the last index is deleted as well.
                     let end = if range.end == u64::MAX { [0xff; 9].to_vec() } else { range.end.to_be_bytes().to_vec() };
                     rows.delete_range_cf(entries, &range.start.to_be_bytes()[..], &end[..]);
                 }
-                Step::SetMark(mark, record) => rows.put_cf(marks, mark.key(), record),
+                LogOp::SetMark(mark, record) => rows.put_cf(marks, mark.key(), record),
             }
         }
         self.0.write_opt(rows, &ringmaster_rocks::unsynced()).map_err(|error| error.to_string())
     }
 
-    fn mark(&self, mark: Mark) -> Result<Option<Vec<u8>>, String> {
+    fn mark(&self, mark: LogMark) -> Result<Option<Vec<u8>>, String> {
         self.0.get_cf(self.marks(), mark.key()).map_err(|error| error.to_string())
     }
 
-    fn scan(&self, range: Range<u64>, look: &mut Look<'_>) -> Result<(), String> {
+    fn scan(&self, range: Range<u64>, visit: &mut LogVisitor<'_>) -> Result<(), String> {
         let mut options = ReadOptions::default();
         options.set_verify_checksums(true);
         // These entries are old and are read once, so leave the cache to the state.
@@ -116,7 +116,7 @@ impl Medium for OnDisk {
                 .try_into()
                 .map(u64::from_be_bytes)
                 .map_err(|_| "a key is not a valid log index".to_owned())?;
-            if !look(index, &value)? {
+            if !visit(index, &value)? {
                 break;
             }
             next = index.saturating_add(1);
@@ -144,7 +144,7 @@ impl Medium for OnDisk {
 }
 
 #[cfg(test)]
-impl OnDisk {
+impl RocksLogBackend {
     pub(super) fn flush(&self) {
         self.0.flush_cf(self.entries()).unwrap();
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::super::records::VoteRecord;
 use super::super::types::Vote;
-use super::medium::Mark;
+use super::backend::LogMark;
 use super::seal_mark;
 
 /// An event: the log has reported a vote, a truncation or a purge as durable.
@@ -12,20 +12,20 @@ use super::seal_mark;
 #[cfg_attr(not(feature = "simulation"), expect(dead_code, reason = "only the simulator reads it"))]
 pub struct LogPromise {
     pub(super) dir: PathBuf,
-    pub(super) claim: Claim,
+    pub(super) claim: DurabilityClaim,
 }
 
 impl LogPromise {
     /// The log in `dir` has this vote.
     pub(crate) fn of_vote(dir: PathBuf, vote: &Vote) -> Self {
-        Self { dir, claim: Claim::Mark(Mark::Vote, seal_mark(Mark::Vote, &VoteRecord::from(vote))) }
+        Self { dir, claim: DurabilityClaim::Mark(LogMark::Vote, seal_mark(LogMark::Vote, &VoteRecord::from(vote))) }
     }
 }
 
 #[derive(Debug)]
 #[cfg_attr(not(feature = "simulation"), expect(dead_code, reason = "only the simulator reads it"))]
-pub(super) enum Claim {
+pub(super) enum DurabilityClaim {
     /// The mark has this record.
-    Mark(Mark, Vec<u8>),
+    Mark(LogMark, Vec<u8>),
     NoEntryFrom(u64),
 }

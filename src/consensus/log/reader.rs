@@ -10,16 +10,16 @@ use openraft::storage::RaftLogReader;
 use tokio::time::Instant;
 
 use super::super::records::{self, EntryRecord, LogIdRecord, VoteRecord};
-use super::super::types::{Entry, LogId, TypeConfig, Vote};
-use super::length::Milestones;
-use super::medium::{Mark, Medium};
-use super::{Ends, LogStore, read_mark};
+use super::super::types::{LogId, RaftEntry, TypeConfig, Vote};
+use super::backend::{LogBackend, LogMark};
+use super::retention::LogMilestones;
+use super::{LogPositions, LogStore, read_mark};
 
 /// The distance between milestones in the entries found at startup.
-const BETWEEN_MILESTONES: u64 = 1 << 20;
+const MILESTONE_BYTES: u64 = 1 << 20;
 
 impl RaftLogReader<TypeConfig> for LogStore {
-    async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<Entry>>
+    async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<RaftEntry>>
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
@@ -28,36 +28,36 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.ends().vote)
+        Ok(self.positions().vote)
     }
 
     /// Returns the entries for one append to a follower.
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         self.fetch(start, end).await
     }
 
     /// Reads bounded batches on demand, so that replaying a long log holds only one batch in memory.
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
+    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<RaftEntry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = bounds(&range);
-        let cursor = Cursor { log: self.clone(), next: start, end, piece: Vec::new().into_iter() };
+        let cursor = LogCursor { log: self.clone(), next: start, end, batch: Vec::new().into_iter() };
         Box::pin(futures_util::stream::unfold(Some(cursor), |cursor| async move { cursor?.step().await }).fuse())
     }
 }
 
-struct Cursor {
+struct LogCursor {
     log: LogStore,
     next: u64,
     end: u64,
-    piece: std::vec::IntoIter<Entry>,
+    batch: std::vec::IntoIter<RaftEntry>,
 }
 
-impl Cursor {
-    async fn step(mut self) -> Option<(io::Result<Entry>, Option<Self>)> {
+impl LogCursor {
+    async fn step(mut self) -> Option<(io::Result<RaftEntry>, Option<Self>)> {
         loop {
-            if let Some(entry) = self.piece.next() {
+            if let Some(entry) = self.batch.next() {
                 self.next = entry.log_id.index + 1;
                 return Some((Ok(entry), Some(self)));
             }
@@ -65,8 +65,8 @@ impl Cursor {
                 return None;
             }
             match self.log.fetch(self.next, self.end).await {
-                Ok(piece) if piece.is_empty() => return None,
-                Ok(piece) => self.piece = piece.into_iter(),
+                Ok(batch) if batch.is_empty() => return None,
+                Ok(batch) => self.batch = batch.into_iter(),
                 Err(error) => return Some((Err(error), None)),
             }
         }
@@ -75,9 +75,9 @@ impl Cursor {
 
 impl LogStore {
     /// As [`Self::read`], off Raft's own thread where it may need the disk.
-    async fn fetch(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+    async fn fetch(&self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         let max_bytes = self.0.max_read_bytes;
-        if let Some(entries) = self.0.recent.read(self.ends().within(start..end), max_bytes) {
+        if let Some(entries) = self.0.recent.read(self.positions().within(start..end), max_bytes) {
             return Ok(entries);
         }
         let log = self.clone();
@@ -86,33 +86,33 @@ impl LogStore {
     }
 
     /// The first entries of `start..end` that the log has, as many as one append carries. Blocks.
-    pub(crate) fn read_batch(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+    pub(crate) fn read_batch(&self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         self.read(start, end, self.0.max_read_bytes)
     }
 
     /// Reads the log's entries in `start..end`, up to about `max_bytes` but at least one. A gap is damage and stops the
     /// node, which must neither apply nor send the entries after it.
-    fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<RaftEntry>> {
         loop {
-            let ends = self.ends();
-            let due = ends.within(start..end);
-            if let Some(entries) = self.0.recent.read(due.clone(), max_bytes) {
+            let positions = self.positions();
+            let range = positions.within(start..end);
+            if let Some(entries) = self.0.recent.read(range.clone(), max_bytes) {
                 return Ok(entries);
             }
-            match read_due(&*self.0.medium, due, max_bytes) {
+            match read_range(&*self.0.backend, range, max_bytes) {
                 Ok(entries) => return Ok(entries),
                 // The entries were purged or truncated during the read.
-                Err(_) if self.ends().cuts != ends.cuts => {}
+                Err(_) if self.positions().removals != positions.removals => {}
                 Err(what) => return Err(self.0.damage.report(&what)),
             }
         }
     }
 }
 
-fn read_due(medium: &dyn Medium, due: Range<u64>, max_bytes: usize) -> Result<Vec<Entry>, String> {
-    let mut entries: Vec<Entry> = Vec::new();
-    let (mut bytes, mut full, end) = (0, false, due.end);
-    let next = scan(medium, due, None, |entry, size| {
+fn read_range(backend: &dyn LogBackend, range: Range<u64>, max_bytes: usize) -> Result<Vec<RaftEntry>, String> {
+    let mut entries: Vec<RaftEntry> = Vec::new();
+    let (mut bytes, mut full, end) = (0, false, range.end);
+    let next = scan(backend, range, None, |entry, size| {
         bytes += size;
         full = bytes > max_bytes && !entries.is_empty();
         if !full {
@@ -124,33 +124,41 @@ fn read_due(medium: &dyn Medium, due: Range<u64>, max_bytes: usize) -> Result<Ve
 }
 
 /// The result of reading the whole log.
-pub(super) struct Whole {
-    pub(super) ends: Ends,
+pub(super) struct VerifiedLog {
+    pub(super) positions: LogPositions,
     /// These let old entries expire by size. Their true age is unknown, and counts from now.
-    pub(super) milestones: Milestones,
+    pub(super) milestones: LogMilestones,
     /// The total size of the entries.
     pub(super) bytes: u64,
 }
 
 /// Reads the whole log and checks that it has every entry it should have.
-pub(super) fn check_whole(medium: &dyn Medium) -> Result<Whole, String> {
-    let purged = read_mark::<LogIdRecord>(medium, Mark::Purged)?.as_ref().map(Into::into);
-    let vote = read_mark::<VoteRecord>(medium, Mark::Vote)?.as_ref().map(Into::into);
-    let committed = read_mark::<LogIdRecord>(medium, Mark::Committed)?.as_ref().map(Into::into);
-    let mut ends = Ends { purged, last: purged, vote, committed, marked: committed, begins: 0, cuts: 0 };
+pub(super) fn verify_log(backend: &dyn LogBackend) -> Result<VerifiedLog, String> {
+    let purged = read_mark::<LogIdRecord>(backend, LogMark::Purged)?.as_ref().map(Into::into);
+    let vote = read_mark::<VoteRecord>(backend, LogMark::Vote)?.as_ref().map(Into::into);
+    let committed = read_mark::<LogIdRecord>(backend, LogMark::Committed)?.as_ref().map(Into::into);
+    let mut positions = LogPositions {
+        purged,
+        last: purged,
+        vote,
+        committed,
+        stored_committed: committed,
+        start_index: 0,
+        removals: 0,
+    };
     // The first entry of a log is at 0, which openraft writes when the cluster forms. A follower's may start later only
     // where a snapshot or a purge left a mark.
-    let (mut milestones, mut bytes, mut noted, now) = (Milestones::default(), 0, 0, Instant::now());
-    scan(medium, ends.first()..u64::MAX, purged, |entry, size| {
-        ends.last = Some(entry.log_id);
+    let (mut milestones, mut bytes, mut last_milestone, now) = (LogMilestones::default(), 0, 0, Instant::now());
+    scan(backend, positions.first()..u64::MAX, purged, |entry, size| {
+        positions.last = Some(entry.log_id);
         bytes += (size + size_of::<u64>()) as u64;
-        if bytes - noted >= BETWEEN_MILESTONES {
-            noted = bytes;
-            milestones.pass(entry.log_id.index, bytes, now);
+        if bytes - last_milestone >= MILESTONE_BYTES {
+            last_milestone = bytes;
+            milestones.record(entry.log_id.index, bytes, now);
         }
         true
     })?;
-    Ok(Whole { ends, milestones, bytes })
+    Ok(VerifiedLog { positions, milestones, bytes })
 }
 
 /// Passes each entry of a range and its size to `visit`, until that returns false. `previous` is the id before the
@@ -159,16 +167,16 @@ pub(super) fn check_whole(medium: &dyn Medium) -> Result<Whole, String> {
 /// # Errors
 /// When an entry is damaged, or one is missing before another.
 fn scan(
-    medium: &dyn Medium,
+    backend: &dyn LogBackend,
     range: Range<u64>,
     mut previous: Option<LogId>,
-    mut take: impl FnMut(Entry, usize) -> bool,
+    mut visit: impl FnMut(RaftEntry, usize) -> bool,
 ) -> Result<u64, String> {
     let mut next = range.start;
     if range.is_empty() {
         return Ok(next);
     }
-    medium.scan(range, &mut |index, value| {
+    backend.scan(range, &mut |index, value| {
         if index != next {
             return Err(missing(next, index));
         }
@@ -183,7 +191,7 @@ fn scan(
         }
         previous = Some(entry.log_id);
         next = index + 1;
-        Ok(take(entry, value.len()))
+        Ok(visit(entry, value.len()))
     })?;
     Ok(next)
 }

@@ -9,22 +9,22 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt;
 
-use super::super::apply::StateMachine;
-use super::super::deferral::Deferral;
+use super::super::apply::StateMachineAdapter;
+use super::super::deferral::SnapshotDeferral;
 use super::super::machine::tests::shared_machine;
-use super::super::snapshot::Snapshots;
+use super::super::snapshot::SnapshotStore;
 use super::super::state::StateStore;
-use super::super::stopper::Stopper;
-use super::super::tasks::Tasks;
-use super::super::types::{Blob, Entry, LeaderId, LogId, TypeConfig, Vote};
-use super::medium::{Batch, Medium, Step};
-use super::on_disk::OnDisk;
-use super::{LogOptions, LogStore};
+use super::super::stopper::NodeStopper;
+use super::super::tasks::TaskSpawner;
+use super::super::types::{LeaderId, LogId, RaftEntry, TypeConfig, Vote, WireBytes};
+use super::backend::{LogBackend, LogBatch, LogOp};
+use super::on_disk::RocksLogBackend;
+use super::{LogStore, RaftLogOptions};
 
 /// The directory of a test's log, which can be reopened.
-struct Disk(tempfile::TempDir);
+struct LogDir(tempfile::TempDir);
 
-impl Disk {
+impl LogDir {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -33,8 +33,8 @@ impl Disk {
         self.0.path()
     }
 
-    fn open_with(&self, options: LogOptions) -> anyhow::Result<LogStore> {
-        LogStore::open(&ringmaster_rocks::Shared::new(), options)
+    fn open_with(&self, options: RaftLogOptions) -> anyhow::Result<LogStore> {
+        LogStore::open(&ringmaster_rocks::RocksOptionsFactory::new(), options)
     }
 
     fn open(&self) -> anyhow::Result<LogStore> {
@@ -44,8 +44,8 @@ impl Disk {
     /// Changes the sealed record of an entry, or removes it.
     fn tamper(&self, log: LogStore, index: u64, change: impl FnOnce(Vec<u8>) -> Option<Vec<u8>>) {
         drop(log);
-        let medium = OnDisk::open(&ringmaster_rocks::Shared::new(), self.dir()).unwrap();
-        let mut batch = Batch::default();
+        let medium = RocksLogBackend::open(&ringmaster_rocks::RocksOptionsFactory::new(), self.dir()).unwrap();
+        let mut batch = LogBatch::default();
         match change(medium.get(index)) {
             Some(record) => batch.put(index, record),
             None => batch.delete(index..index + 1),
@@ -54,59 +54,62 @@ impl Disk {
     }
 
     fn put_back(&self, index: u64, record: Vec<u8>) {
-        let mut batch = Batch::default();
+        let mut batch = LogBatch::default();
         batch.put(index, record);
-        OnDisk::open(&ringmaster_rocks::Shared::new(), self.dir()).unwrap().write(batch).unwrap();
+        RocksLogBackend::open(&ringmaster_rocks::RocksOptionsFactory::new(), self.dir()).unwrap().write(batch).unwrap();
     }
 
     fn state(dir: &Path) -> StateStore {
-        StateStore::open(&ringmaster_rocks::Shared::new(), dir.join("state"), 1, &*shared_machine()).unwrap()
+        StateStore::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir.join("state"), 1, &*shared_machine())
+            .unwrap()
     }
 }
 
-fn options(dir: &Path) -> LogOptions {
-    LogOptions {
+fn options(dir: &Path) -> RaftLogOptions {
+    RaftLogOptions {
         dir: dir.to_owned(),
         node_id: 2,
         max_read_bytes: 1000,
         sync_delay: None,
-        stopper: Stopper::new(),
-        tasks: Tasks::default(),
+        stopper: NodeStopper::new(),
+        tasks: TaskSpawner::default(),
     }
 }
 
 fn open(dir: &Path) -> anyhow::Result<LogStore> {
-    LogStore::open(&ringmaster_rocks::Shared::new(), options(dir))
+    LogStore::open(&ringmaster_rocks::RocksOptionsFactory::new(), options(dir))
 }
 
 struct Stores;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, (Disk, tempfile::TempDir)> for Stores {
-    async fn build(&self) -> Result<((Disk, tempfile::TempDir), LogStore, StateMachine), StorageError<TypeConfig>> {
-        let (home, dir) = (Disk::new(), tempfile::tempdir().unwrap());
+impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter, (LogDir, tempfile::TempDir)> for Stores {
+    async fn build(
+        &self,
+    ) -> Result<((LogDir, tempfile::TempDir), LogStore, StateMachineAdapter), StorageError<TypeConfig>> {
+        let (home, dir) = (LogDir::new(), tempfile::tempdir().unwrap());
         let log = home.open().unwrap();
-        let machine = StateMachine {
+        let machine = StateMachineAdapter {
             node_id: 2,
             log: log.clone(),
             last_at_start: None,
-            store: Arc::new(Disk::state(dir.path())),
+            store: Arc::new(LogDir::state(dir.path())),
             machine: shared_machine(),
-            snapshots: Arc::new(Snapshots::open(dir.path().join("snapshots")).unwrap()),
+            snapshots: Arc::new(SnapshotStore::open(dir.path().join("snapshots")).unwrap()),
             max_batch_entries: 3,
             max_batch_bytes: 1 << 20,
-            apply_here_bytes: 0,
+            inline_apply_bytes: 0,
             backoff: Default::default(),
-            deferral: Deferral::default(),
+            deferral: SnapshotDeferral::default(),
             commits: Arc::new(AtomicU64::new(0)),
-            stopper: Stopper::new(),
-            tasks: Tasks::default(),
+            stopper: NodeStopper::new(),
+            tasks: TaskSpawner::default(),
         };
         Ok(((home, dir), log, machine))
     }
 }
 
 #[test]
-fn openraft_s_own_suite_passes() {
+fn passes_the_openraft_suite() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(Suite::test_all(Stores)).unwrap();
 }
@@ -115,10 +118,10 @@ fn id(index: u64) -> LogId {
     LogId::new(LeaderId { term: 1, node_id: 1 }, index)
 }
 
-fn entry(index: u64, size: usize) -> Entry {
+fn entry(index: u64, size: usize) -> RaftEntry {
     // Bytes that do not compress away, so that damage hits one of them.
     let bytes: Vec<u8> = (0..size).map(|at| (at as u64 * 31 + index * 17) as u8).collect();
-    Entry { log_id: id(index), payload: openraft::EntryPayload::Normal(Blob::from(bytes)) }
+    RaftEntry { log_id: id(index), payload: openraft::EntryPayload::Normal(WireBytes::from(bytes)) }
 }
 
 async fn fill(log: &mut LogStore, indexes: std::ops::Range<u64>) {
@@ -132,8 +135,8 @@ async fn indexes(log: &mut LogStore) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn everything_is_there_after_a_restart() {
-    let home = Disk::new();
+async fn log_survives_a_restart() {
+    let home = LogDir::new();
     let mut log = home.open().unwrap();
     assert!(log.is_pristine());
     log.save_vote(&Vote::new_committed(4, 2)).await.unwrap();
@@ -155,7 +158,7 @@ async fn everything_is_there_after_a_restart() {
 
 #[tokio::test]
 async fn a_read_for_replication_is_bounded_in_bytes_and_never_empty() {
-    let home = Disk::new();
+    let home = LogDir::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..20).await;
     log.blocking_append([entry(20, 5000)]).await.unwrap();
@@ -166,8 +169,8 @@ async fn a_read_for_replication_is_bounded_in_bytes_and_never_empty() {
 
 #[tokio::test]
 async fn many_appends_share_syncs() {
-    let home = Disk::new();
-    let delayed = LogOptions { sync_delay: Some(Duration::from_millis(20)), ..options(home.dir()) };
+    let home = LogDir::new();
+    let delayed = RaftLogOptions { sync_delay: Some(Duration::from_millis(20)), ..options(home.dir()) };
     let mut log = home.open_with(delayed).unwrap();
     let mut waiting = Vec::new();
     for index in 0..100 {
@@ -185,7 +188,7 @@ async fn many_appends_share_syncs() {
 
 #[tokio::test]
 async fn an_entry_damaged_under_a_valid_block_checksum_stops_the_node() {
-    let home = Disk::new();
+    let home = LogDir::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..5).await;
     home.tamper(log, 3, |mut record| {
@@ -197,7 +200,7 @@ async fn an_entry_damaged_under_a_valid_block_checksum_stops_the_node() {
 
 #[tokio::test]
 async fn a_missing_entry_is_an_error() {
-    let home = Disk::new();
+    let home = LogDir::new();
     for missing in [0_u64, 3] {
         let mut log = home.open().unwrap();
         log.truncate_after(None).await.unwrap();
@@ -215,11 +218,11 @@ async fn a_missing_entry_is_an_error() {
 }
 
 #[tokio::test]
-async fn an_entry_of_an_earlier_leader_than_the_one_before_it_is_an_error() {
-    let home = Disk::new();
+async fn decreasing_term_is_an_error() {
+    let home = LogDir::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..3).await;
-    let of = |term, index| Entry {
+    let of = |term, index| RaftEntry {
         log_id: LogId::new(LeaderId { term, node_id: 1 }, index),
         payload: openraft::EntryPayload::Blank,
     };
@@ -284,7 +287,7 @@ async fn a_flipped_bit_in_a_table_file_is_an_error() {
     let mut log = open(dir.path()).unwrap();
     fill(&mut log, 0..200).await;
     drop(log);
-    OnDisk::open(&ringmaster_rocks::Shared::new(), dir.path()).unwrap().flush();
+    RocksLogBackend::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir.path()).unwrap().flush();
     let path = largest(dir.path(), ".sst");
     flip(&path, 5000);
     assert_explains(&open(dir.path()).err().unwrap(), dir.path());
@@ -292,23 +295,23 @@ async fn a_flipped_bit_in_a_table_file_is_an_error() {
 }
 
 #[tokio::test]
-async fn damage_is_seen_by_whoever_reads_and_stops_the_node() {
+async fn reader_detects_damage_and_stops_the_node() {
     let cases = [
-        (Step::Put(3, b"not a sealed record".to_vec()), "entry 3: "),
-        (Step::Delete(3..4), "entries 3 to 3 are missing"),
+        (LogOp::Put(3, b"not a sealed record".to_vec()), "entry 3: "),
+        (LogOp::Delete(3..4), "entries 3 to 3 are missing"),
         // At either end of a read, only the requested range reveals that entries are missing.
-        (Step::Delete(0..4), "entries 2 to 3 are missing"),
-        (Step::Delete(6..10), "entries 6 to 7 are missing"),
-        (Step::Delete(0..10), "entries 2 to 7 are missing"),
+        (LogOp::Delete(0..4), "entries 2 to 3 are missing"),
+        (LogOp::Delete(6..10), "entries 6 to 7 are missing"),
+        (LogOp::Delete(0..10), "entries 2 to 7 are missing"),
     ];
     for (spoil, says) in cases {
-        let (disk, stopper) = (Disk::new(), Stopper::new());
-        let mut log = disk.open_with(LogOptions { stopper: stopper.clone(), ..options(disk.dir()) }).unwrap();
+        let (disk, stopper) = (LogDir::new(), NodeStopper::new());
+        let mut log = disk.open_with(RaftLogOptions { stopper: stopper.clone(), ..options(disk.dir()) }).unwrap();
         fill(&mut log, 0..10).await;
         assert_eq!(log.try_get_log_entries(2..8).await.unwrap().len(), 6);
-        log.0.medium.write(Batch { steps: vec![spoil] }).unwrap();
+        log.0.backend.write(LogBatch { ops: vec![spoil] }).unwrap();
         // Empty the cache of recent entries, so that the read goes to the disk as it does for older ones.
-        log.0.recent.cut(0);
+        log.0.recent.truncate(0);
         assert!(log.try_get_log_entries(2..8).await.is_err());
         assert_explains(&anyhow::Error::msg(stopper.message().unwrap()), disk.dir());
         assert!(stopper.message().unwrap().contains(says), "{:?}", stopper.message());
@@ -317,9 +320,9 @@ async fn damage_is_seen_by_whoever_reads_and_stops_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_is_overtaken_by_a_purge_or_a_truncation_is_no_damage() {
-    let (disk, stopper) = (Disk::new(), Stopper::new());
-    let mut log = disk.open_with(LogOptions { stopper: stopper.clone(), ..options(disk.dir()) }).unwrap();
+async fn concurrent_purge_or_truncation_is_not_reported_as_damage() {
+    let (disk, stopper) = (LogDir::new(), NodeStopper::new());
+    let mut log = disk.open_with(RaftLogOptions { stopper: stopper.clone(), ..options(disk.dir()) }).unwrap();
     fill(&mut log, 0..50).await;
     let mut reader = log.clone();
     let reading = tokio::spawn(async move {
@@ -343,7 +346,7 @@ async fn a_reader_that_is_overtaken_by_a_purge_or_a_truncation_is_no_damage() {
 /// A snapshot may be installed right after a truncation, and files are deleted right after a purge.
 #[tokio::test]
 async fn truncations_and_purges_are_synced() {
-    let home = Disk::new();
+    let home = LogDir::new();
     let mut log = home.open().unwrap();
     fill(&mut log, 0..10).await;
     let before = log.syncs();

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use super::super::files;
-use super::super::fragments::{BLOCK, HEADER, Header};
+use super::super::fragments::{BLOCK_BYTES, FragmentHeader, HEADER_BYTES};
 use ringmaster_platform::fs::{self, File};
 
 /// The smallest unit that a disk writes.
@@ -21,15 +21,15 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 
 /// A tail that was cut off a file and saved beside it.
-pub(super) struct Removed {
+pub(super) struct RemovedTail {
     pub file: PathBuf,
     pub saved: PathBuf,
     pub bytes: Vec<u8>,
 }
 
-impl Removed {
+impl RemovedTail {
     /// Restores the file, because the tail was not the only damage.
-    pub(super) fn put_back(&self) -> anyhow::Result<()> {
+    pub(super) fn restore(&self) -> anyhow::Result<()> {
         let append = || {
             let file = File::options().write(true).open(&self.file)?;
             file.write_all_at(&self.bytes, file.metadata()?.len())?;
@@ -44,7 +44,7 @@ impl Removed {
 ///
 /// # Errors
 /// When a file cannot be read or written.
-pub(super) fn remove(dir: &Path) -> anyhow::Result<Vec<Removed>> {
+pub(super) fn remove(dir: &Path) -> anyhow::Result<Vec<RemovedTail>> {
     let read = |path: &Path| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
     let names = files::list_names(dir)?.into_iter();
     let mut logs: Vec<(u64, String)> =
@@ -72,7 +72,8 @@ pub(super) fn remove(dir: &Path) -> anyhow::Result<Vec<Removed>> {
     Ok(removed)
 }
 
-/// Keeps the table files and write-ahead logs in `saved`, because RocksDB deletes those that only a removed record names.
+/// Keeps the table files and write-ahead logs in `saved`, because RocksDB deletes those that only a removed record
+/// names.
 fn link_data_files(dir: &Path, saved: &Path) -> anyhow::Result<()> {
     files::make_dir(saved)?;
     for name in files::list_names(dir)?.iter().filter(|name| name.ends_with(".sst") || name.ends_with(".log")) {
@@ -84,7 +85,7 @@ fn link_data_files(dir: &Path, saved: &Path) -> anyhow::Result<()> {
     files::sync_dir(saved)
 }
 
-fn cut(dir: &Path, name: &str, mut bytes: Vec<u8>, keep: usize) -> anyhow::Result<Removed> {
+fn cut(dir: &Path, name: &str, mut bytes: Vec<u8>, keep: usize) -> anyhow::Result<RemovedTail> {
     let (file, saved) = (dir.join(name), dir.join(format!("torn-{name}-from-{keep}.bytes")));
     let bytes = bytes.split_off(keep);
     files::write_atomically(&saved, |out| out.write_all(&bytes))?;
@@ -94,10 +95,10 @@ fn cut(dir: &Path, name: &str, mut bytes: Vec<u8>, keep: usize) -> anyhow::Resul
         file.sync_all()
     };
     truncate().with_context(|| format!("cannot truncate {}", file.display()))?;
-    Ok(Removed { file, saved, bytes })
+    Ok(RemovedTail { file, saved, bytes })
 }
 
-struct Tear {
+struct TornRecord {
     /// The offset of the torn record.
     from: usize,
     /// The file does not extend beyond the fragment in which the zeros begin.
@@ -105,22 +106,23 @@ struct Tear {
 }
 
 /// The first invalid record, if zeros run from a sector boundary inside it to the end of the file.
-fn find_tear(file: &[u8]) -> Option<Tear> {
+fn find_tear(file: &[u8]) -> Option<TornRecord> {
     let zeros = file.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1).next_multiple_of(SECTOR);
     let (mut at, mut record) = (0, 0);
     loop {
-        let left = BLOCK - at % BLOCK;
-        if left < HEADER {
+        let left = BLOCK_BYTES - at % BLOCK_BYTES;
+        if left < HEADER_BYTES {
             at += left;
             continue;
         }
-        let header = Header::of(file.get(at..)?)?;
+        let header = FragmentHeader::parse(file.get(at..)?)?;
         if header.length > left {
             return None;
         }
         let end = at + header.length;
         if !header.is_valid_in(&file[at..]) {
-            return (zeros < end.min(file.len())).then_some(Tear { from: record, is_last_fragment: file.len() <= end });
+            return (zeros < end.min(file.len()))
+                .then_some(TornRecord { from: record, is_last_fragment: file.len() <= end });
         }
         at = end;
         if !matches!(header.kind, FIRST | MIDDLE) {
@@ -131,35 +133,35 @@ fn find_tear(file: &[u8]) -> Option<Tear> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::medium::{Batch, Medium};
-    use super::super::on_disk::OnDisk;
+    use super::super::backend::{LogBackend, LogBatch};
+    use super::super::on_disk::RocksLogBackend;
     use super::*;
 
-    fn open(dir: &Path) -> anyhow::Result<OnDisk> {
-        OnDisk::open(&ringmaster_rocks::Shared::new(), dir)
+    fn open(dir: &Path) -> anyhow::Result<RocksLogBackend> {
+        RocksLogBackend::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir)
     }
 
     /// Writes one record of each size. Returns the write-ahead log and the offset at which each record ends.
     fn write(dir: &Path, sizes: &[usize]) -> (PathBuf, Vec<usize>) {
-        let medium = open(dir).unwrap();
+        let backend = open(dir).unwrap();
         let log = dir.join(files::list_names(dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap());
         let ends = sizes.iter().zip(0..).map(|(size, index)| {
-            let mut batch = Batch::default();
+            let mut batch = LogBatch::default();
             batch.put(index, vec![0xAB; *size]);
-            medium.write(batch).unwrap();
+            backend.write(batch).unwrap();
             log.metadata().unwrap().len() as usize
         });
         let ends = ends.collect();
         (log, ends)
     }
 
-    fn rows(medium: &OnDisk) -> usize {
+    fn rows(backend: &RocksLogBackend) -> usize {
         let mut rows = 0;
         let mut count = |_, _: &[u8]| {
             rows += 1;
             Ok(true)
         };
-        medium.scan(0..u64::MAX, &mut count).unwrap();
+        backend.scan(0..u64::MAX, &mut count).unwrap();
         rows
     }
 
@@ -185,7 +187,7 @@ mod tests {
     #[test]
     fn a_torn_tail_is_removed_and_saved() {
         // Inside a record of one fragment, inside a later fragment, and between two fragments.
-        for (boundary, complete) in [(1_024, 1), (BLOCK + 4_096, 2), (BLOCK, 2)] {
+        for (boundary, complete) in [(1_024, 1), (BLOCK_BYTES + 4_096, 2), (BLOCK_BYTES, 2)] {
             let dir = tempfile::tempdir().unwrap();
             let (log, ends) = write(dir.path(), &[100, 3_000, 70_000]);
             let mut bytes = fs::read(&log).unwrap();
@@ -199,8 +201,8 @@ mod tests {
 
     #[test]
     fn other_damage_is_refused_and_changes_nothing() {
-        type Damage = fn(&mut [u8]);
-        let cases: [(&str, Damage); 4] = [
+        type LogCorruptor = fn(&mut [u8]);
+        let cases: [(&str, LogCorruptor); 4] = [
             ("zeros that valid records follow", |bytes| bytes[1_024..2_048].fill(0)),
             ("a flipped bit in the last record", |bytes| bytes[8_000] ^= 1),
             ("zeros that cover no sector boundary", |bytes| bytes[9_000..].fill(0)),
@@ -228,7 +230,7 @@ mod tests {
         let manifest = dir.path().join(crate::damage::manifest(dir.path()).unwrap().0);
         let mut cases = vec![(&manifest, 5..6), (&log, ends[0]..ends[0] + 6)];
         for start in [0, ends[0], ends[1]] {
-            cases.extend((start..start + HEADER).map(|at| (&log, at..at + 1)));
+            cases.extend((start..start + HEADER_BYTES).map(|at| (&log, at..at + 1)));
         }
         for (file, range) in cases {
             let sound = fs::read(file).unwrap();
@@ -236,7 +238,7 @@ mod tests {
             damaged[range.clone()].iter_mut().for_each(|byte| *byte ^= 0xFF);
             fs::write(file, &damaged).unwrap();
             let error = open(dir.path()).err().unwrap_or_else(|| panic!("{range:?} of {file:?} is accepted"));
-            assert!(error.is::<crate::damage::Damaged>(), "{error:#}");
+            assert!(error.is::<crate::damage::DamagedStoreError>(), "{error:#}");
             assert!(fs::read(file).unwrap() == damaged);
             fs::write(file, sound).unwrap();
         }
@@ -259,7 +261,7 @@ mod tests {
             bytes.extend([1, 2, 3, 4, 0, 4, 1]);
             bytes.resize(bytes.len() + 1_024 + further_zeros, 0);
             fs::write(dir.path().join(&name), &bytes).unwrap();
-            assert_eq!(open(dir.path()).ok().map(|medium| rows(&medium)), opens.then_some(1));
+            assert_eq!(open(dir.path()).ok().map(|backend| rows(&backend)), opens.then_some(1));
             let kept = dir.path().join(format!("torn-{name}-files")).join(log.file_name().unwrap());
             assert_eq!(kept.exists(), opens);
             assert!(opens || fs::read(dir.path().join(&name)).unwrap() == bytes);
@@ -273,7 +275,7 @@ mod tests {
         let (current, away) = (dir.path().join("CURRENT"), dir.path().join("away"));
         fs::rename(&current, &away).unwrap();
         std::os::unix::fs::symlink(&current, &current).unwrap();
-        assert!(!open(dir.path()).err().unwrap().is::<crate::damage::Damaged>());
+        assert!(!open(dir.path()).err().unwrap().is::<crate::damage::DamagedStoreError>());
         assert!(current.is_symlink());
         fs::rename(&away, &current).unwrap();
         assert_eq!(rows(&open(dir.path()).unwrap()), 1);

@@ -8,21 +8,21 @@ pub(crate) mod tests;
 
 use std::borrow::Cow;
 
-pub(crate) use self::replicated::Replicated;
+pub(crate) use self::replicated::DomainMachine;
 
-use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
+use ringmaster_domain::{AdmittedProposal, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
 
 /// The key in `Table::Meta` of the last full check. [`ReplicatedMachine::apply`] writes it for an entry that asks for
 /// one.
 pub(crate) const CHECK_KEY: &[u8] = b"raft.check";
 
 /// A replicated state machine. Every node that applies the same entries gets the same rows and responses.
-pub(crate) trait Machine: Send + Sync + 'static {
+pub(crate) trait ReplicatedMachine: Send + Sync + 'static {
     /// Validates a proposal, and returns the properties that the leader needs to batch it.
     ///
     /// # Errors
     /// When the proposal is malformed or needs a newer schema.
-    fn admit(&self, proposal: &[u8], schema: Schema) -> Result<Admitted, Fault>;
+    fn admit(&self, proposal: &[u8], schema: Schema) -> Result<AdmittedProposal, Fault>;
 
     /// A count that grows whenever this process applies a user's proposal. It is not part of the state.
     fn user_proposals(&self) -> u64 {
@@ -46,13 +46,13 @@ pub(crate) trait Machine: Send + Sync + 'static {
     fn check_frame(&self, entry: &[u8]) -> Result<(), Fault>;
 
     /// The newest schema that this program knows.
-    fn newest(&self) -> Schema;
+    fn newest_schema(&self) -> Schema;
 
     /// The schema of the stored rows.
     fn schema(&self, store: &dyn ReadStore) -> Result<Schema, Fault>;
 
     /// Returns the proposal that upgrades the cluster to a schema.
-    fn rise(&self, to: Schema) -> Vec<u8>;
+    fn upgrade_proposal(&self, to: Schema) -> Vec<u8>;
 
     /// Applies the proposals of one log entry in order, and returns their encoded responses. A fault stops this node.
     fn apply(&self, store: &mut dyn Store, index: u64, entry: &[u8]) -> Result<Vec<Vec<u8>>, Fault>;
@@ -64,7 +64,7 @@ pub(crate) trait Machine: Send + Sync + 'static {
 
     /// # Errors
     /// When the rows have a schema that this release does not support, and could corrupt.
-    fn knows(&self, store: &dyn ReadStore) -> Result<(), Fault>;
+    fn check_schema(&self, store: &dyn ReadStore) -> Result<(), Fault>;
 
     /// The name of an invariant that the rows break, if any. It reads all of them.
     fn violation(&self, _: &dyn ReadStore) -> Result<Option<&'static str>, Fault> {

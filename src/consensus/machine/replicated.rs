@@ -4,28 +4,28 @@ use std::borrow::Cow;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use super::super::records::{self, CheckRecord};
-use super::{CHECK_KEY, Machine};
-use ringmaster_domain::rows::{Done, Kept};
+use super::super::records::{self, FullCheckRecord};
+use super::{CHECK_KEY, ReplicatedMachine};
+use ringmaster_domain::rows::{IdempotencyRecord, StoredResult};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{
-    Admitted, ClusterId, ClusterTime, Command, Fault, LogEntry, Overlay, Proposal, ReadStore, Schema, Stamped, Store,
-    Table, WallTime, apply, command, encode_answer, query,
+    AdmittedProposal, ClusterId, ClusterTime, Command, Fault, LogEntry, Proposal, ReadStore, Schema, StampedProposal,
+    Store, StoreOverlay, Table, WallTime, apply, command, encode_result, query,
 };
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::record::Record;
 
-pub(crate) struct Replicated {
+pub(crate) struct DomainMachine {
     /// The policy of a cluster that is set up by this node.
     policy: Policy,
-    /// For [`InjectedBug::ApplyDropsRow`]. It is an index, because an entry is applied again when its first attempt would
-    /// have to wait for the disk.
+    /// For [`InjectedBug::ApplyDropsRow`]. It is an index, because an entry is applied again when its first attempt
+    /// would have to wait for the disk.
     dropped_at: OnceLock<u64>,
     user_proposals: AtomicU64,
 }
 
-impl Replicated {
+impl DomainMachine {
     pub(crate) const fn new(policy: Policy) -> Self {
         Self { policy, dropped_at: OnceLock::new(), user_proposals: AtomicU64::new(0) }
     }
@@ -37,8 +37,8 @@ impl Replicated {
     }
 }
 
-impl Machine for Replicated {
-    fn admit(&self, proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
+impl ReplicatedMachine for DomainMachine {
+    fn admit(&self, proposal: &[u8], schema: Schema) -> Result<AdmittedProposal, Fault> {
         ringmaster_domain::admit(proposal, schema)
     }
 
@@ -56,7 +56,7 @@ impl Machine for Replicated {
         if ringmaster_legacy::converted_entry::is_one(entry) { Ok(()) } else { ringmaster_domain::check_frame(entry) }
     }
 
-    fn newest(&self) -> Schema {
+    fn newest_schema(&self) -> Schema {
         Schema::NEWEST
     }
 
@@ -64,8 +64,8 @@ impl Machine for Replicated {
         Ok(query::schema(store)?.unwrap_or(Schema::FIRST))
     }
 
-    fn rise(&self, to: Schema) -> Vec<u8> {
-        let command = command::RaiseSchema { to: command::Raised(to) }.into();
+    fn upgrade_proposal(&self, to: Schema) -> Vec<u8> {
+        let command = command::RaiseSchema { to: command::TargetSchema(to) }.into();
         Proposal::new(command).encode()
     }
 
@@ -89,20 +89,20 @@ impl Machine for Replicated {
             Command::Bootstrap(_) => Some(0),
             _ => None,
         });
-        let mut apply = |stamped: &Stamped| match is_injected(InjectedBug::ApplyDropsRow) {
+        let mut apply = |stamped: &StampedProposal| match is_injected(InjectedBug::ApplyDropsRow) {
             true => apply_and_drop_a_row(store, index, stamped, || self.drops_a_row_at(index)),
             false => apply(store, index, stamped),
         };
-        let answers = entry.into_stamped().map(|stamped| Ok(encode_answer(&apply(&stamped)?)));
-        let answers = answers.collect::<Result<_, Fault>>()?;
+        let responses = entry.into_stamped().map(|stamped| Ok(encode_result(&apply(&stamped)?)));
+        let responses = responses.collect::<Result<_, Fault>>()?;
         if let Some(index) = check
             && let schema = self.schema(store)?
             && schema >= Schema::SECOND
         {
-            let record = CheckRecord { index, time: self.cluster_time(store)?.0, schema: schema.0 };
+            let record = FullCheckRecord { index, time: self.cluster_time(store)?.0, schema: schema.0 };
             store.put(Table::Meta, CHECK_KEY, &records::seal(CHECK_KEY, &record))?;
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     fn user_proposals(&self) -> u64 {
@@ -114,18 +114,18 @@ impl Machine for Replicated {
         if matches!(table, Table::Operations | Table::Expiries)
             // Most rows of `Expiries` are an envelope without fields.
             && value.len() > 1
-            && let Ok(mut done) = Done::from_bytes(value)
-            && let Kept::Whole(Err(rejection)) = &mut done.kept
+            && let Ok(mut record) = IdempotencyRecord::from_bytes(value)
+            && let StoredResult::Whole(Err(rejection)) = &mut record.kept
         {
             rejection.detail.clear();
-            return Cow::Owned(done.to_bytes());
+            return Cow::Owned(record.to_bytes());
         }
         Cow::Borrowed(value)
     }
 
-    fn knows(&self, store: &dyn ReadStore) -> Result<(), Fault> {
+    fn check_schema(&self, store: &dyn ReadStore) -> Result<(), Fault> {
         let schema = self.schema(store)?;
-        if schema > self.newest() { Err(schema.unknown("the state")) } else { Ok(()) }
+        if schema > self.newest_schema() { Err(schema.unknown("the state")) } else { Ok(()) }
     }
 
     fn violation(&self, store: &dyn ReadStore) -> Result<Option<&'static str>, Fault> {
@@ -157,10 +157,10 @@ impl Machine for Replicated {
 fn apply_and_drop_a_row(
     store: &mut dyn Store,
     index: u64,
-    stamped: &Stamped,
+    stamped: &StampedProposal,
     is_due: impl Fn() -> bool,
 ) -> Result<ringmaster_domain::CommandResult, Fault> {
-    let mut overlay = Overlay::new(&*store);
+    let mut overlay = StoreOverlay::new(&*store);
     let result = apply(&mut overlay, index, stamped)?;
     let mut dropped = false;
     for (table, key, value) in overlay.into_changes() {
@@ -182,11 +182,12 @@ mod tests {
 
     #[test]
     fn the_text_of_a_stored_rejection_is_not_compared_but_its_kind_is() {
-        let machine = Replicated::new(Policy::default());
+        let machine = DomainMachine::new(Policy::default());
         for table in [Table::Operations, Table::Expiries] {
             let comparable = |kind, detail: &str| {
-                let kept = Kept::Whole(Err(Rejection { kind, detail: detail.to_owned() }));
-                let row = Done { fingerprint: Sha256([7; 32]), expires_at: ClusterTime(9), kept }.to_bytes();
+                let kept = StoredResult::Whole(Err(Rejection { kind, detail: detail.to_owned() }));
+                let row =
+                    IdempotencyRecord { fingerprint: Sha256([7; 32]), expires_at: ClusterTime(9), kept }.to_bytes();
                 machine.comparable(table, &row).into_owned()
             };
             let first = comparable(RejectionKind::InvalidRequest, "one wording");

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::Machine;
-use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
+use super::ReplicatedMachine;
+use ringmaster_domain::{AdmittedProposal, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
 
 const TIME: &[u8] = b"time";
 const CLUSTER: &[u8] = b"cluster";
@@ -18,12 +18,12 @@ static HAS_RISEN: AtomicBool = AtomicBool::new(false);
 /// in the log run backwards, and at the proposal `fault`.
 pub(crate) struct Registers;
 
-impl Machine for Registers {
+impl ReplicatedMachine for Registers {
     fn check_frame(&self, _: &[u8]) -> Result<(), Fault> {
         Ok(())
     }
 
-    fn newest(&self) -> Schema {
+    fn newest_schema(&self) -> Schema {
         Schema::FIRST
     }
 
@@ -31,15 +31,15 @@ impl Machine for Registers {
         Ok(Schema::FIRST)
     }
 
-    fn rise(&self, _: Schema) -> Vec<u8> {
+    fn upgrade_proposal(&self, _: Schema) -> Vec<u8> {
         b"rise=1".to_vec()
     }
 
-    fn admit(&self, proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
+    fn admit(&self, proposal: &[u8], schema: Schema) -> Result<AdmittedProposal, Fault> {
         if proposal == b"needs_rise=" && !HAS_RISEN.load(Ordering::SeqCst) {
             return Err(Fault("the schema is too old".to_owned()));
         }
-        Ok(Admitted { schema, rows: 1, frees_room: proposal.starts_with(b"free") })
+        Ok(AdmittedProposal { schema, rows: 1, frees_room: proposal.starts_with(b"free") })
     }
 
     fn stamp(
@@ -67,7 +67,7 @@ impl Machine for Registers {
             return Err(Fault(format!("cluster time runs backwards at entry {index}")));
         }
         store.put(Table::Meta, TIME, &at.0.to_be_bytes())?;
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         while !rest.is_empty() {
             let (length, proposals) = rest.split_at(8);
             let (text, others) = proposals.split_at(usize::try_from(number(length)).unwrap());
@@ -82,12 +82,12 @@ impl Machine for Registers {
             }
             let equals = text.iter().position(|byte| *byte == b'=').ok_or_else(|| Fault("no register".into()))?;
             store.put(Table::Entries, &text[..equals], &text[equals + 1..])?;
-            answers.push(index.to_be_bytes().to_vec());
+            responses.push(index.to_be_bytes().to_vec());
         }
-        Ok(answers)
+        Ok(responses)
     }
 
-    fn knows(&self, _: &dyn ReadStore) -> Result<(), Fault> {
+    fn check_schema(&self, _: &dyn ReadStore) -> Result<(), Fault> {
         Ok(())
     }
 
@@ -103,6 +103,6 @@ impl Machine for Registers {
 }
 
 /// The state machine for openraft's test suite.
-pub(crate) fn shared_machine() -> Arc<dyn Machine> {
+pub(crate) fn shared_machine() -> Arc<dyn ReplicatedMachine> {
     Arc::new(Registers)
 }

@@ -16,28 +16,28 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use openraft::vote::RaftLeaderId;
 
-use self::staging::Staging;
-use super::formation::{DataDir, Formed, Identity, Lineage};
-use super::hooks::RarePath;
+use self::staging::RecoveryStagingDir;
+use super::formation::{FormedCluster, NodeDataDir, NodeIdentity, RecoveryLineage};
+use super::hooks::ConsensusRarePath;
 use super::log::LogPromise;
-use super::machine::{Machine, Replicated};
-use super::options::Member;
+use super::machine::{DomainMachine, ReplicatedMachine};
+use super::options::ClusterMember;
 use super::records::AppliedRecord;
-use super::snapshot::Snapshots;
-use super::state::{Pace, StateStore};
-use super::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
+use super::snapshot::SnapshotStore;
+use super::state::{IoMode, StateStore};
+use super::types::{LeaderId, LogId, Membership, NodeAddresses, StoredMembership, Vote};
 use super::{damage, files};
 use ringmaster_domain::rows::{Server, WrappedKey};
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::terms::Policy;
-use ringmaster_domain::{ClusterId, NodeId, Overlay, ReadStore, Schema, Sha256, WallTime, check, query, recovery};
+use ringmaster_domain::{ClusterId, NodeId, ReadStore, Schema, Sha256, StoreOverlay, WallTime, check, query, recovery};
 use ringmaster_types::Generation;
 use ringmaster_types::simulation::observe;
 
 /// A data directory's identity and recovery history, from `node.json`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Standing {
+pub struct NodeRecoveryStatus {
     pub node_id: NodeId,
     /// `None` if the node never belonged to a cluster.
     pub cluster_id: Option<ClusterId>,
@@ -54,8 +54,8 @@ pub struct Standing {
 ///
 /// # Errors
 /// When it cannot be read.
-pub fn standing(dir: &Path) -> anyhow::Result<Option<Standing>> {
-    Ok(DataDir::stored(dir)?.map(|identity| Standing {
+pub fn read_status(dir: &Path) -> anyhow::Result<Option<NodeRecoveryStatus>> {
+    Ok(NodeDataDir::stored(dir)?.map(|identity| NodeRecoveryStatus {
         node_id: identity.node_id,
         cluster_id: identity.cluster.map(|formed| formed.id),
         generation: identity.lineage.generation,
@@ -68,13 +68,13 @@ pub fn standing(dir: &Path) -> anyhow::Result<Option<Standing>> {
 /// Describes the state from which a recovery would continue.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
-pub struct Summary {
+pub struct RecoverySummary {
     /// The term and index of the last log entry in the state. Of two survivors, the greater pair is the newer one.
     pub last_entry: (u64, u64),
     /// The highest index that the node knew to be committed. Later entries may never have been acknowledged.
     pub committed_index: u64,
     /// Voters and learners.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     pub servers: Vec<Server>,
     /// The highest generation counter that the node or its state has seen.
     pub counter: u32,
@@ -88,16 +88,16 @@ pub struct Summary {
 
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Recovered {
+pub struct CompletedRecovery {
     pub generation: Generation,
     /// The folder with the replaced log, state and identity, if the data directory had any.
-    pub kept: Option<PathBuf>,
+    pub replaced_dir: Option<PathBuf>,
 }
 
 /// A prepared recovery. It holds the lock of the data directory; dropping it leaves that directory as it was.
-pub struct Recovery {
-    summary: Summary,
-    identity: Identity,
+pub struct PreparedRecovery {
+    summary: RecoverySummary,
+    identity: NodeIdentity,
     cluster_id: ClusterId,
     reason: SafeModeReason,
     /// The highest term that the node has voted in.
@@ -105,20 +105,20 @@ pub struct Recovery {
     data_key: Option<WrappedKey>,
     // In this order, so that the database closes before its folder is removed, and the lock goes last.
     state: StateStore,
-    staging: Staging,
-    data: DataDir,
+    staging: RecoveryStagingDir,
+    data: NodeDataDir,
 }
 
-fn machine() -> Replicated {
-    Replicated::new(Policy::default())
+fn machine() -> DomainMachine {
+    DomainMachine::new(Policy::default())
 }
 
-impl Recovery {
+impl PreparedRecovery {
     /// Applies a node's whole log to a copy of its state. With `without_log`, the log is not used.
     ///
     /// # Errors
     /// When `dir` is not the data directory of a stopped node of a cluster, or no complete state can be built from it.
-    pub fn of_node(dir: &Path, without_log: bool) -> anyhow::Result<Self> {
+    pub fn from_node(dir: &Path, without_log: bool) -> anyhow::Result<Self> {
         Self::prepare(dir, without_log, None)
     }
 
@@ -134,17 +134,17 @@ impl Recovery {
     fn prepare(dir: &Path, without_log: bool, salvage_at: Option<WallTime>) -> anyhow::Result<Self> {
         let absent = || format!("{} is not the data directory of a directory node", dir.display());
         // Before the lock is taken, which would create files in a folder that is not ours.
-        DataDir::stored(dir)?.with_context(absent)?;
+        NodeDataDir::stored(dir)?.with_context(absent)?;
         let data = staging::lock(dir)?;
-        let mut identity = DataDir::stored(dir)?.with_context(absent)?;
+        let mut identity = NodeDataDir::stored(dir)?.with_context(absent)?;
         ensure!(!identity.lineage.unfinished, "an earlier recovery of {} is unfinished", dir.display());
-        let Some(Formed { id: cluster_id, .. }) = identity.cluster else {
+        let Some(FormedCluster { id: cluster_id, .. }) = identity.cluster else {
             bail!("node {} never belonged to a cluster, so {} holds no index", identity.node_id, dir.display())
         };
-        let staging = Staging::create(dir)?;
-        let mut summary = Summary::default();
+        let staging = RecoveryStagingDir::create(dir)?;
+        let mut summary = RecoverySummary::default();
         let log = source::stage_log(dir, &staging, identity.node_id);
-        let (term, log_end) = log.as_ref().map_or((0, None), |log| (log.held().term, log.last_index()));
+        let (term, log_end) = log.as_ref().map_or((0, None), |log| (log.stored_position().term, log.last_index()));
         let log = match log {
             log if without_log => {
                 let readable =
@@ -173,27 +173,30 @@ impl Recovery {
         if identity.removed {
             summary.warnings.push("this node was removed from the cluster, and lacks every change since".to_owned());
         }
-        if let Some(owed) = identity.owed {
-            summary.warnings.push(format!("this node's disk was rolled back: it had acknowledged {owed}"));
+        if let Some(lost_ack) = identity.lost_ack {
+            summary.warnings.push(format!("this node's disk was rolled back: it had acknowledged {lost_ack}"));
         }
         let (last, membership) = state.db().applied_state()?;
         summary.last_entry = last.map_or((term, log_end.unwrap_or(0)), |id| (id.committed_leader_id().term, id.index));
-        let member =
-            |(id, node): (&u64, &PeerNode)| Member { id: NodeId(*id), url: node.url.clone(), peer: node.peer.clone() };
+        let member = |(id, node): (&u64, &NodeAddresses)| ClusterMember {
+            id: NodeId(*id),
+            url: node.url.clone(),
+            peer: node.peer.clone(),
+        };
         summary.members = membership.nodes().map(member).collect();
-        let met = identity.lineage.superseded_by.unwrap_or_default();
-        summary.counter = identity.lineage.generation.counter().max(met.counter());
+        let seen = identity.lineage.superseded_by.unwrap_or_default();
+        summary.counter = identity.lineage.generation.counter().max(seen.counter());
         identity.lineage.restored_from = None;
         let reason = SafeModeReason::Recovered;
         Self { summary, identity, cluster_id, reason, term, data_key: None, state, staging, data }.summarized()
     }
 
-    /// Loads the rows of a backup's index, which was taken at log entry `applied_index` and has the digest `sha256`, for
-    /// a node whose data directory is empty or absent.
+    /// Loads the rows of a backup's index, which was taken at log entry `applied_index` and has the digest `sha256`,
+    /// for a node whose data directory is empty or absent.
     ///
     /// # Errors
     /// When `dir` holds anything, or the rows cannot be read or written.
-    pub fn of_index(
+    pub fn from_index(
         dir: &Path,
         node_id: NodeId,
         rows: &dyn ReadStore,
@@ -203,18 +206,22 @@ impl Recovery {
         staging::ensure_vacant(dir)?;
         let data = staging::lock(dir)?;
         staging::ensure_vacant(dir)?;
-        let staging = Staging::create(dir)?;
+        let staging = RecoveryStagingDir::create(dir)?;
         let state = source::load(rows, &staging, node_id)?;
-        let identity = Identity {
+        let identity = NodeIdentity {
             node_id,
             cluster_name: cluster.name,
             cluster: None,
             removed: false,
             promised: Schema::FIRST,
-            owed: None,
-            lineage: Lineage { restored_from: Some(sha256.to_string()), ..Lineage::default() },
+            lost_ack: None,
+            lineage: RecoveryLineage { restored_from: Some(sha256.to_string()), ..RecoveryLineage::default() },
         };
-        let summary = Summary { last_entry: (0, applied_index), committed_index: applied_index, ..Summary::default() };
+        let summary = RecoverySummary {
+            last_entry: (0, applied_index),
+            committed_index: applied_index,
+            ..RecoverySummary::default()
+        };
         let (cluster_id, reason) = (cluster.cluster_id, SafeModeReason::IndexRestored);
         Self { summary, identity, cluster_id, reason, term: 0, data_key: None, state, staging, data }.summarized()
     }
@@ -222,7 +229,7 @@ impl Recovery {
     /// Completes the summary from the staged state.
     fn summarized(mut self) -> anyhow::Result<Self> {
         let db = self.state.db();
-        let view = db.view_once();
+        let view = db.view_for_scan();
         ensure!(
             query::cluster_info(&view)?.is_some_and(|cluster| cluster.cluster_id == self.cluster_id),
             "{} holds no index of cluster {}: choose another node, or restore a backup (docs/operate/recovery.md)",
@@ -246,7 +253,7 @@ impl Recovery {
         Ok(self)
     }
 
-    pub const fn summary(&self) -> &Summary {
+    pub const fn summary(&self) -> &RecoverySummary {
         &self.summary
     }
 
@@ -260,7 +267,12 @@ impl Recovery {
     ///
     /// # Errors
     /// When the disk fails. The data directory is then either unchanged or waits for [`finish`].
-    pub fn commit(self, generation: Generation, own: Member, wall: WallTime) -> anyhow::Result<Recovered> {
+    pub fn commit(
+        self,
+        generation: Generation,
+        own: ClusterMember,
+        wall: WallTime,
+    ) -> anyhow::Result<CompletedRecovery> {
         ensure!(
             own.id == self.identity.node_id,
             "node {} cannot be recovered as node {}",
@@ -270,16 +282,16 @@ impl Recovery {
         ensure!(generation.counter() > self.summary.counter, "generation {generation} is not new");
         let (last, schema) = self.begin_generation(generation, &own, wall)?;
         // New members receive this snapshot, since the new log has no entries.
-        Snapshots::open(self.staging.join("snapshots"))?.take(&self.state.db())?;
+        SnapshotStore::open(self.staging.join("snapshots"))?.take(&self.state.db())?;
         let vote = Vote::new_committed(last.committed_leader_id().term, own.id.0);
         source::open_log(self.staging.join("raft"), own.id)?.initialize(&vote, last)?;
         drop(self.state);
-        let lineage = Lineage { generation, superseded_by: None, unfinished: true, ..self.identity.lineage };
-        let identity = Identity {
-            cluster: Some(Formed { id: self.cluster_id, members: vec![own] }),
+        let lineage = RecoveryLineage { generation, superseded_by: None, unfinished: true, ..self.identity.lineage };
+        let identity = NodeIdentity {
+            cluster: Some(FormedCluster { id: self.cluster_id, members: vec![own] }),
             removed: false,
             promised: self.identity.promised.max(schema),
-            owed: None,
+            lost_ack: None,
             lineage,
             ..self.identity
         };
@@ -298,15 +310,15 @@ impl Recovery {
     fn begin_generation(
         &self,
         generation: Generation,
-        own: &Member,
+        own: &ClusterMember,
         wall: WallTime,
     ) -> anyhow::Result<(LogId, Schema)> {
         let (db, machine) = (self.state.db(), machine());
         let (term, index) = self.summary.last_entry;
-        let latest = db.latest(Pace::Patient);
-        let mut rows = Overlay::new(&latest);
+        let latest = db.latest(IoMode::Blocking);
+        let mut rows = StoreOverlay::new(&latest);
         for to in (machine.schema(&rows)?.next().0..=Schema::THIRD.0).map(Schema) {
-            let (raise, at) = (machine.rise(to), machine.cluster_time(&rows)?);
+            let (raise, at) = (machine.upgrade_proposal(to), machine.cluster_time(&rows)?);
             let entry = machine.stamp(at, wall, &mut std::iter::once(&raise[..]), to)?;
             machine.apply(&mut rows, index, &entry)?;
         }
@@ -325,12 +337,12 @@ impl Recovery {
         }
         // The log index skips ahead as well: backups are ordered by it, and the lost nodes may have been further.
         let last = LogId::new(LeaderId::new(self.term.max(term) + 1, own.id.0), index + distance);
-        let node = PeerNode { url: own.url.clone(), peer: own.peer.clone() };
+        let node = NodeAddresses { url: own.url.clone(), peer: own.peer.clone() };
         let alone = Membership::new(vec![BTreeSet::from([own.id.0])], BTreeMap::from([(own.id.0, node)]))?;
         let mark = AppliedRecord::new(Some(&last), &StoredMembership::new(Some(last), alone));
         let mut used = db.roster()?.used;
         used.insert(own.id.0);
-        db.write(rows.into_changes(), &mark, Some(used), Pace::Patient)?;
+        db.write(rows.into_changes(), &mark, Some(used), IoMode::Blocking)?;
         Ok((last, schema))
     }
 }
@@ -339,18 +351,18 @@ impl Recovery {
 ///
 /// # Errors
 /// When there is none, the data directory is in use, or the disk fails.
-pub fn finish(dir: &Path) -> anyhow::Result<Recovered> {
+pub fn finish(dir: &Path) -> anyhow::Result<CompletedRecovery> {
     let data = staging::lock(dir)?;
-    let identity = DataDir::stored(dir)?.filter(|identity| identity.lineage.unfinished);
+    let identity = NodeDataDir::stored(dir)?.filter(|identity| identity.lineage.unfinished);
     swap(&data, identity.with_context(|| format!("{} has no unfinished recovery", dir.display()))?)
 }
 
-fn swap(data: &DataDir, mut identity: Identity) -> anyhow::Result<Recovered> {
+fn swap(data: &NodeDataDir, mut identity: NodeIdentity) -> anyhow::Result<CompletedRecovery> {
     let generation = identity.lineage.generation;
-    let kept = staging::swap(data.path(), generation)?;
+    let replaced_dir = staging::swap(data.path(), generation)?;
     identity.lineage.unfinished = false;
     data.save(&identity)?;
     staging::remove(data.path())?;
-    RarePath::ClusterRecovered.reached();
-    Ok(Recovered { generation, kept })
+    ConsensusRarePath::ClusterRecovered.reached();
+    Ok(CompletedRecovery { generation, replaced_dir })
 }

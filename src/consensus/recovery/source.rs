@@ -5,22 +5,22 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 
 use super::super::apply::apply_to;
-use super::super::damage::{ASIDE, Damaged};
+use super::super::damage::{DAMAGED_PREFIX, DamagedStoreError};
 use super::super::files;
-use super::super::formation::Identity;
-use super::super::log::{LogOptions, LogStore};
+use super::super::formation::NodeIdentity;
+use super::super::log::{LogStore, RaftLogOptions};
 use super::super::records::AppliedRecord;
-use super::super::snapshot::Snapshots;
-use super::super::state::salvage::{DirectWriter, copy_readable};
-use super::super::state::{DISAGREES, Pace, StateStore, current_dir, verify_blocks};
-use super::super::stopper::Stopper;
-use super::super::tasks::Tasks;
-use super::staging::Staging;
-use super::{Summary, machine};
+use super::super::snapshot::SnapshotStore;
+use super::super::state::salvage::{DirectStateWriter, copy_readable};
+use super::super::state::{DISAGREES, IoMode, StateStore, current_dir, verify_blocks};
+use super::super::stopper::NodeStopper;
+use super::super::tasks::TaskSpawner;
+use super::staging::RecoveryStagingDir;
+use super::{RecoverySummary, machine};
 use ringmaster_domain::rows::ClusterInfo;
 use ringmaster_domain::{NodeId, ReadStore, Table, WallTime, salvage};
 use ringmaster_platform::fs;
-use ringmaster_rocks::Shared;
+use ringmaster_rocks::RocksOptionsFactory;
 
 /// Bytes of log entries that are applied in one write.
 const BATCH_BYTES: usize = 1 << 20;
@@ -28,17 +28,18 @@ const BATCH_BYTES: usize = 1 << 20;
 const BATCH_ROWS: usize = 4096;
 
 pub(super) fn open_log(dir: PathBuf, node: NodeId) -> anyhow::Result<LogStore> {
-    let (stopper, tasks) = (Stopper::new(), Tasks::default());
-    let options = LogOptions { dir, node_id: node.0, max_read_bytes: BATCH_BYTES, sync_delay: None, stopper, tasks };
-    LogStore::open(&Shared::new(), options)
+    let (stopper, tasks) = (NodeStopper::new(), TaskSpawner::default());
+    let options =
+        RaftLogOptions { dir, node_id: node.0, max_read_bytes: BATCH_BYTES, sync_delay: None, stopper, tasks };
+    LogStore::open(&RocksOptionsFactory::new(), options)
 }
 
-fn open_state(staging: &Staging, node: NodeId) -> anyhow::Result<StateStore> {
-    StateStore::open(&Shared::new(), staging.join("state"), node.0, &machine())
+fn open_state(staging: &RecoveryStagingDir, node: NodeId) -> anyhow::Result<StateStore> {
+    StateStore::open(&RocksOptionsFactory::new(), staging.join("state"), node.0, &machine())
 }
 
 /// Stages a copy of the node's log.
-pub(super) fn stage_log(dir: &Path, staging: &Staging, node: NodeId) -> anyhow::Result<LogStore> {
+pub(super) fn stage_log(dir: &Path, staging: &RecoveryStagingDir, node: NodeId) -> anyhow::Result<LogStore> {
     let log = open_log(staging.copy(&dir.join("raft"), "old-raft")?, node)?;
     ensure!(!log.is_pristine(), "{} holds no log", dir.join("raft").display());
     Ok(log)
@@ -47,10 +48,10 @@ pub(super) fn stage_log(dir: &Path, staging: &Staging, node: NodeId) -> anyhow::
 /// Stages a complete copy of the node's state with the whole log applied.
 pub(super) fn replay(
     dir: &Path,
-    staging: &Staging,
+    staging: &RecoveryStagingDir,
     node: NodeId,
     log: Option<&LogStore>,
-    summary: &mut Summary,
+    summary: &mut RecoverySummary,
 ) -> anyhow::Result<StateStore> {
     let purged = log.and_then(LogStore::purged_index);
     let copied = staging.copy(&dir.join("state"), "state").and_then(|copy| {
@@ -64,9 +65,9 @@ pub(super) fn replay(
     let state = match copied {
         Ok(state) => state,
         Err(error) => {
-            // Snapshots of a state that a quorum has contradicted are wrong too. A complete log needs no snapshot, which
-            // may share a damaged file with the state.
-            let disagreed = error.downcast_ref::<Damaged>().is_some_and(|damaged| damaged.disagreed);
+            // Snapshots of a state that a quorum has contradicted are wrong too. A complete log needs no snapshot,
+            // which may share a damaged file with the state.
+            let disagreed = error.downcast_ref::<DamagedStoreError>().is_some_and(|damaged| damaged.disagreed);
             let needs_snapshot = log.is_none() || purged.is_some();
             ensure!(!(disagreed && needs_snapshot), "this state disagreed with the other nodes: choose another node");
             let state = rebuild(needs_snapshot.then_some(dir), staging, node, purged);
@@ -79,7 +80,7 @@ pub(super) fn replay(
     Ok(state)
 }
 
-fn apply_log(state: &StateStore, log: Option<&LogStore>, summary: &mut Summary) -> anyhow::Result<()> {
+fn apply_log(state: &StateStore, log: Option<&LogStore>, summary: &mut RecoverySummary) -> anyhow::Result<()> {
     let applied = state.db().applied_record()?.last.map(|last| last.index);
     summary.committed_index = applied.max(log.and_then(|log| Some(log.committed()?.index))).unwrap_or(0);
     let Some(log) = log else { return Ok(()) };
@@ -88,29 +89,29 @@ fn apply_log(state: &StateStore, log: Option<&LogStore>, summary: &mut Summary) 
         let entries = log.read_batch(next, end)?;
         let is_next = entries.first().is_some_and(|entry| entry.log_id.index == next);
         ensure!(is_next, "entry {next} is missing from the log");
-        next += apply_to(&state.db(), &machine(), &entries, Pace::Patient)?.answers.len() as u64;
+        next += apply_to(&state.db(), &machine(), &entries, IoMode::Blocking)?.responses.len() as u64;
     }
     Ok(())
 }
 
 /// Stages the readable rows of the node's newest database, applies the log, and makes the result consistent.
 pub(super) fn salvage(
-    (dir, staging): (&Path, &Staging),
-    identity: &Identity,
+    (dir, staging): (&Path, &RecoveryStagingDir),
+    identity: &NodeIdentity,
     log: Option<&LogStore>,
     wall: WallTime,
-    summary: &mut Summary,
+    summary: &mut RecoverySummary,
 ) -> anyhow::Result<StateStore> {
     let cluster_id = identity.cluster.as_ref().context("the node never belonged to a cluster")?.id;
     for source in databases(dir) {
         ["state", "damaged"].into_iter().try_for_each(|name| files::remove_dir(&staging.join(name)))?;
         let state = open_state(staging, identity.node_id)?;
         let db = state.db();
-        let rows = &mut DirectWriter(&db);
+        let rows = &mut DirectStateWriter(&db);
         let salvaged = match copy_readable(&staging.copy(&source, "damaged")?, &staging.join("sound"), rows) {
             // A node that has moved its state aside leaves an empty one.
             Ok(salvaged) if !salvaged.has_mark && salvaged.losses.is_empty() => continue,
-            Err(error) if error.is::<Damaged>() => {
+            Err(error) if error.is::<DamagedStoreError>() => {
                 summary.warnings.push(format!("{} cannot be salvaged: {error:#}", source.display()));
                 continue;
             }
@@ -149,7 +150,7 @@ fn databases(dir: &Path) -> Vec<PathBuf> {
         names.sort_by_key(number);
         names.last().map(|name| folder.join(name))
     };
-    let aside = |folder: &Path| numbered(&numbered(folder, ASIDE)?, "");
+    let aside = |folder: &Path| numbered(&numbered(folder, DAMAGED_PREFIX)?, "");
     let (state, snapshots) = (dir.join("state"), dir.join("snapshots"));
     let states = [current_dir(&state).ok(), aside(&state).filter(|old| !fs::exists(old.join(DISAGREES)))];
     let snapshots = [numbered(&snapshots, ""), aside(&snapshots)].map(|snapshot| Some(snapshot?.join("db")));
@@ -157,11 +158,16 @@ fn databases(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Stages the newest snapshot of the data directory `dir` as the state, or an empty state without one.
-fn rebuild(dir: Option<&Path>, staging: &Staging, node: NodeId, purged: Option<u64>) -> anyhow::Result<StateStore> {
+fn rebuild(
+    dir: Option<&Path>,
+    staging: &RecoveryStagingDir,
+    node: NodeId,
+    purged: Option<u64>,
+) -> anyhow::Result<StateStore> {
     files::remove_dir(&staging.join("state"))?;
     let state = open_state(staging, node)?;
     if let Some(snapshots) = dir.map(|dir| dir.join("snapshots")).filter(|snapshots| fs::is_dir(snapshots))
-        && let Some(newest) = Snapshots::open(staging.copy(&snapshots, "old-snapshots")?)?.current()
+        && let Some(newest) = SnapshotStore::open(staging.copy(&snapshots, "old-snapshots")?)?.current()
     {
         let mark = AppliedRecord::new(newest.meta.last_log_id.as_ref(), &newest.meta.last_membership);
         state.verify_checkpoint(&newest.snapshot.database(), &mark)?;
@@ -176,7 +182,7 @@ fn rebuild(dir: Option<&Path>, staging: &Staging, node: NodeId, purged: Option<u
 }
 
 /// Stages a state with all of `rows`.
-pub(super) fn load(rows: &dyn ReadStore, staging: &Staging, node: NodeId) -> anyhow::Result<StateStore> {
+pub(super) fn load(rows: &dyn ReadStore, staging: &RecoveryStagingDir, node: NodeId) -> anyhow::Result<StateStore> {
     let state = open_state(staging, node)?;
     for table in Table::KNOWN {
         let mut from = Vec::new();
@@ -185,7 +191,7 @@ pub(super) fn load(rows: &dyn ReadStore, staging: &Staging, node: NodeId) -> any
             let Some((last, _)) = page.last() else { break };
             from = [&last[..], &[0]].concat();
             let changes = page.into_iter().map(|(key, value)| (table, key, Some(value)));
-            state.db().write(changes, &AppliedRecord::default(), None, Pace::Patient)?;
+            state.db().write(changes, &AppliedRecord::default(), None, IoMode::Blocking)?;
         }
     }
     Ok(state)

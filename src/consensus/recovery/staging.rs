@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 
 use super::super::files;
-use super::super::formation::{DataDir, IDENTITY, STAGING};
+use super::super::formation::{IDENTITY_FILE, NodeDataDir, STAGING};
 use ringmaster_platform::fs::{self, File};
 use ringmaster_types::Generation;
 
@@ -15,12 +15,12 @@ const STORES: [&str; 3] = ["raft", "state", "snapshots"];
 const OLD_IDENTITY: &str = "replaced.json";
 
 /// The staging folder of a data directory. Unless it was sealed, it holds only copies and is removed with this value.
-pub(super) struct Staging {
+pub(super) struct RecoveryStagingDir {
     path: PathBuf,
     is_sealed: bool,
 }
 
-impl Staging {
+impl RecoveryStagingDir {
     /// Replaces the leftovers of an uncommitted earlier attempt. The caller holds the lock.
     pub(super) fn create(dir: &Path) -> anyhow::Result<Self> {
         let device = fs::metadata(dir)?.dev();
@@ -52,7 +52,7 @@ impl Staging {
 
     /// Adds the identity that is about to be replaced, and keeps the folder from now on.
     pub(super) fn seal(mut self, dir: &Path) -> anyhow::Result<()> {
-        let identity = dir.join(IDENTITY);
+        let identity = dir.join(IDENTITY_FILE);
         if exists(&identity)? {
             copy_file(&identity, &self.join(OLD_IDENTITY))?;
         }
@@ -62,7 +62,7 @@ impl Staging {
     }
 }
 
-impl Drop for Staging {
+impl Drop for RecoveryStagingDir {
     fn drop(&mut self) {
         if !self.is_sealed {
             // The next recovery removes any leftovers.
@@ -72,12 +72,12 @@ impl Drop for Staging {
 }
 
 /// Locks a data directory, which must belong to the current user so that its node can read what a recovery writes.
-pub(super) fn lock(dir: &Path) -> anyhow::Result<DataDir> {
+pub(super) fn lock(dir: &Path) -> anyhow::Result<NodeDataDir> {
     if let Ok(found) = fs::metadata(dir) {
         let (owner, user) = (found.uid(), rustix::process::geteuid().as_raw());
         ensure!(owner == user, "{} belongs to user {owner}: run this command as that user (`sudo -u`)", dir.display());
     }
-    DataDir::take(dir).context("recovery requires a stopped node")
+    NodeDataDir::acquire(dir).context("recovery requires a stopped node")
 }
 
 /// Refuses a data directory that holds anything but the leftovers of an earlier attempt.
@@ -90,34 +90,34 @@ pub(super) fn ensure_vacant(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Moves the old stores to a folder of their own and the staged ones into their place. Returns that folder, if there were
-/// old stores. It may be repeated after a crash at any point: a store is the old one as long as its staged successor
-/// exists.
+/// Moves the old stores to a folder of their own and the staged ones into their place. Returns that folder, if there
+/// were old stores. It may be repeated after a crash at any point: a store is the old one as long as its staged
+/// successor exists.
 pub(super) fn swap(dir: &Path, generation: Generation) -> anyhow::Result<Option<PathBuf>> {
-    let (staging, kept) = (dir.join(STAGING), dir.join(format!("before-generation-{generation}")));
+    let (staging, replaced_dir) = (dir.join(STAGING), dir.join(format!("before-generation-{generation}")));
     ensure!(
         exists(&staging)?,
         "{} is missing, so the interrupted recovery cannot be finished: put it back. The node's earlier files are in {} \
          and {}",
         staging.display(),
         dir.display(),
-        kept.display()
+        replaced_dir.display()
     );
     let keep = |source: &Path, name: &str| {
         if !exists(source)? {
             return Ok(());
         }
-        files::make_dir(&kept)?;
-        rename(source, &kept.join(name))
+        files::make_dir(&replaced_dir)?;
+        rename(source, &replaced_dir.join(name))
     };
-    keep(&staging.join(OLD_IDENTITY), IDENTITY)?;
+    keep(&staging.join(OLD_IDENTITY), IDENTITY_FILE)?;
     for name in STORES {
         if exists(&staging.join(name))? {
             keep(&dir.join(name), name)?;
             rename(&staging.join(name), &dir.join(name))?;
         }
     }
-    Ok(exists(&kept)?.then_some(kept))
+    Ok(exists(&replaced_dir)?.then_some(replaced_dir))
 }
 
 pub(super) fn remove(dir: &Path) -> anyhow::Result<()> {

@@ -1,5 +1,5 @@
-//! The asynchronous runtime that openraft runs on: tokio, except that in the simulator its tasks belong to the simulated
-//! process and its election timeouts come from that process's randomness.
+//! The asynchronous runtime that openraft runs on: tokio, except that in the simulator its tasks belong to the
+//! simulated process and its election timeouts come from that process's randomness.
 //!
 //! `watch` keeps its waiters in one list, where tokio's has eight. openraft has only a few waiters on each channel.
 
@@ -18,18 +18,18 @@ use ringmaster_platform::{host, task};
 
 /// The runtime type of `TypeConfig`. Only tests construct it; otherwise openraft uses the current tokio runtime.
 #[derive(Debug)]
-pub(crate) struct Runtime(Tokio);
+pub(crate) struct RaftRuntime(Tokio);
 
-impl AsyncRuntime for Runtime {
+impl AsyncRuntime for RaftRuntime {
     type JoinError = JoinError;
     type JoinHandle<T: OptionalSend + 'static> = JoinHandle<T>;
     type Sleep = tokio::time::Sleep;
     type Instant = <Tokio as AsyncRuntime>::Instant;
     type TimeoutError = tokio::time::error::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
-    type ThreadLocalRng = Random;
+    type ThreadLocalRng = ElectionRng;
     type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
-    type Watch = watch::Ordered;
+    type Watch = watch::OrderedWatch;
     type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::Mutex<T>;
 
@@ -61,8 +61,8 @@ impl AsyncRuntime for Runtime {
         error.is_panic()
     }
 
-    fn thread_rng() -> Random {
-        Random
+    fn thread_rng() -> ElectionRng {
+        ElectionRng
     }
 
     fn new(threads: usize) -> Self {
@@ -79,9 +79,9 @@ impl AsyncRuntime for Runtime {
 
 /// The randomness of timeouts.
 #[derive(Debug)]
-pub(crate) struct Random;
+pub(crate) struct ElectionRng;
 
-impl Random {
+impl ElectionRng {
     fn draw() -> u64 {
         let Some(host) = host::current() else { return rand_core::Rng::next_u64(&mut Tokio::thread_rng()) };
         let mut bytes = [0; size_of::<u64>()];
@@ -90,7 +90,7 @@ impl Random {
     }
 }
 
-impl rand_core::TryRng for Random {
+impl rand_core::TryRng for ElectionRng {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
@@ -114,7 +114,7 @@ impl rand_core::TryRng for Random {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn openraft_s_suite_for_runtimes_passes() {
-        openraft::rt::testing::Suite::<super::Runtime>::test_all();
+    fn passes_the_openraft_runtime_suite() {
+        openraft::rt::testing::Suite::<super::RaftRuntime>::test_all();
     }
 }

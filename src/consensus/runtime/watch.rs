@@ -9,33 +9,33 @@ use openraft::{OptionalSend, OptionalSync};
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 
-pub(crate) enum Ordered {}
+pub(crate) enum OrderedWatch {}
 
-pub(crate) struct Sender<T>(Arc<Shared<T>>);
+pub(crate) struct OrderedWatchSender<T>(Arc<OrderedWatchState<T>>);
 
-pub(crate) struct Receiver<T> {
-    shared: Arc<Shared<T>>,
+pub(crate) struct OrderedWatchReceiver<T> {
+    shared: Arc<OrderedWatchState<T>>,
     /// The version that was seen last.
     seen: u64,
 }
 
-struct Shared<T> {
-    value: RwLock<Value<T>>,
+struct OrderedWatchState<T> {
+    value: RwLock<VersionedValue<T>>,
     senders: AtomicUsize,
     receivers: AtomicUsize,
     /// Notified for each new version, and when the last sender is dropped.
-    news: Notify,
+    notify: Notify,
 }
 
-struct Value<T> {
+struct VersionedValue<T> {
     version: u64,
     value: T,
 }
 
 /// Holds the value's lock.
-pub(crate) struct Ref<'a, T>(RwLockReadGuard<'a, Value<T>>);
+pub(crate) struct OrderedWatchRef<'a, T>(RwLockReadGuard<'a, VersionedValue<T>>);
 
-impl<T> Deref for Ref<'_, T> {
+impl<T> Deref for OrderedWatchRef<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -43,30 +43,30 @@ impl<T> Deref for Ref<'_, T> {
     }
 }
 
-impl Watch for Ordered {
-    type Sender<T: OptionalSend + OptionalSync> = Sender<T>;
-    type Receiver<T: OptionalSend + OptionalSync> = Receiver<T>;
-    type Ref<'a, T: OptionalSend + 'a> = Ref<'a, T>;
+impl Watch for OrderedWatch {
+    type Sender<T: OptionalSend + OptionalSync> = OrderedWatchSender<T>;
+    type Receiver<T: OptionalSend + OptionalSync> = OrderedWatchReceiver<T>;
+    type Ref<'a, T: OptionalSend + 'a> = OrderedWatchRef<'a, T>;
 
-    fn channel<T: OptionalSend + OptionalSync>(init: T) -> (Sender<T>, Receiver<T>) {
-        let shared = Arc::new(Shared {
-            value: RwLock::new(Value { version: 0, value: init }),
+    fn channel<T: OptionalSend + OptionalSync>(init: T) -> (OrderedWatchSender<T>, OrderedWatchReceiver<T>) {
+        let shared = Arc::new(OrderedWatchState {
+            value: RwLock::new(VersionedValue { version: 0, value: init }),
             senders: AtomicUsize::new(1),
             receivers: AtomicUsize::new(0),
-            news: Notify::new(),
+            notify: Notify::new(),
         });
         let receiver = shared.receiver(0);
-        (Sender(shared), receiver)
+        (OrderedWatchSender(shared), receiver)
     }
 }
 
-impl<T> Shared<T> {
-    fn receiver(self: &Arc<Self>, seen: u64) -> Receiver<T> {
+impl<T> OrderedWatchState<T> {
+    fn receiver(self: &Arc<Self>, seen: u64) -> OrderedWatchReceiver<T> {
         self.receivers.fetch_add(1, Ordering::Relaxed);
-        Receiver { shared: Arc::clone(self), seen }
+        OrderedWatchReceiver { shared: Arc::clone(self), seen }
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, Value<T>> {
+    fn read(&self) -> RwLockReadGuard<'_, VersionedValue<T>> {
         self.value.read()
     }
 
@@ -78,28 +78,28 @@ impl<T> Shared<T> {
             modified
         };
         if modified {
-            self.news.notify_waiters();
+            self.notify.notify_waiters();
         }
         modified
     }
 }
 
-impl<T> Clone for Sender<T> {
+impl<T> Clone for OrderedWatchSender<T> {
     fn clone(&self) -> Self {
         self.0.senders.fetch_add(1, Ordering::Relaxed);
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<T> Drop for Sender<T> {
+impl<T> Drop for OrderedWatchSender<T> {
     fn drop(&mut self) {
         if self.0.senders.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.0.news.notify_waiters();
+            self.0.notify.notify_waiters();
         }
     }
 }
 
-impl<T: OptionalSend + OptionalSync> WatchSender<Ordered, T> for Sender<T> {
+impl<T: OptionalSend + OptionalSync> WatchSender<OrderedWatch, T> for OrderedWatchSender<T> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
         if self.0.receivers.load(Ordering::Acquire) == 0 {
             return Err(SendError(value));
@@ -118,34 +118,34 @@ impl<T: OptionalSend + OptionalSync> WatchSender<Ordered, T> for Sender<T> {
         self.0.modify(modify)
     }
 
-    fn borrow_watched(&self) -> Ref<'_, T> {
-        Ref(self.0.read())
+    fn borrow_watched(&self) -> OrderedWatchRef<'_, T> {
+        OrderedWatchRef(self.0.read())
     }
 
-    fn subscribe(&self) -> Receiver<T> {
+    fn subscribe(&self) -> OrderedWatchReceiver<T> {
         let seen = self.0.read().version;
         self.0.receiver(seen)
     }
 }
 
-impl<T> Clone for Receiver<T> {
+impl<T> Clone for OrderedWatchReceiver<T> {
     fn clone(&self) -> Self {
         self.shared.receiver(self.seen)
     }
 }
 
-impl<T> Drop for Receiver<T> {
+impl<T> Drop for OrderedWatchReceiver<T> {
     fn drop(&mut self) {
         self.shared.receivers.fetch_sub(1, Ordering::AcqRel);
     }
 }
 
-impl<T: OptionalSend + OptionalSync> WatchReceiver<Ordered, T> for Receiver<T> {
+impl<T: OptionalSend + OptionalSync> WatchReceiver<OrderedWatch, T> for OrderedWatchReceiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
-        let mut news = std::pin::pin!(self.shared.news.notified());
+        let mut notified = std::pin::pin!(self.shared.notify.notified());
         loop {
             // Register before checking, so that no change is missed.
-            news.as_mut().enable();
+            notified.as_mut().enable();
             let version = self.shared.read().version;
             if version != self.seen {
                 self.seen = version;
@@ -154,19 +154,19 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<Ordered, T> for Receiver<T> {
             if self.shared.senders.load(Ordering::Acquire) == 0 {
                 return Err(RecvError(()));
             }
-            news.as_mut().await;
-            news.set(self.shared.news.notified());
+            notified.as_mut().await;
+            notified.set(self.shared.notify.notified());
         }
     }
 
-    fn borrow_watched(&self) -> Ref<'_, T> {
-        Ref(self.shared.read())
+    fn borrow_watched(&self) -> OrderedWatchRef<'_, T> {
+        OrderedWatchRef(self.shared.read())
     }
 
-    fn borrow_and_update(&mut self) -> Ref<'_, T> {
+    fn borrow_and_update(&mut self) -> OrderedWatchRef<'_, T> {
         let current = self.shared.read();
         self.seen = current.version;
-        Ref(current)
+        OrderedWatchRef(current)
     }
 }
 
@@ -179,8 +179,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn whoever_waits_is_woken_in_order() {
-        let (sender, receiver) = Ordered::channel(0);
+    async fn wakes_waiters_in_order() {
+        let (sender, receiver) = OrderedWatch::channel(0);
         let order = Arc::new(Mutex::new(Vec::new()));
         let waiters: Vec<_> = (0..20)
             .map(|waiter| {
@@ -201,8 +201,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_is_seen_once_and_the_end_is_seen() {
-        let (sender, mut receiver) = Ordered::channel(0);
+    async fn reports_each_change_once_and_closure() {
+        let (sender, mut receiver) = OrderedWatch::channel(0);
         assert!(receiver.changed().now_or_never().is_none());
         assert!(!sender.send_if_modified(|value| {
             *value = 1;
@@ -222,7 +222,7 @@ mod tests {
         drop(second);
         assert_eq!(receiver.changed().now_or_never().unwrap(), Ok(()), "the last value comes before the end");
         assert!(receiver.changed().now_or_never().unwrap().is_err());
-        let (sender, receiver) = Ordered::channel(0);
+        let (sender, receiver) = OrderedWatch::channel(0);
         drop(receiver);
         assert!(sender.send(1).is_err());
     }

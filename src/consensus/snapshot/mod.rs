@@ -19,17 +19,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use anyhow::Context;
 use parking_lot::Mutex;
 
-use super::hooks::RarePath;
+use super::hooks::ConsensusRarePath;
 use super::records::{self, AppliedRecord};
 use super::state::StateDb;
 use super::types::{SnapshotMeta, TypeConfig};
 use super::{damage, files};
 use ringmaster_platform::fs;
 
-pub(crate) use self::receive::{Offer, Piece, Receiver};
-pub(crate) use self::send::{Destination, Pieces, install_timeout, send};
+pub(crate) use self::receive::{SnapshotChunk, SnapshotOffer, SnapshotReceiver};
+pub(crate) use self::send::{SnapshotChunking, SnapshotDestination, install_timeout, send};
 
-pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotFiles>;
+pub(crate) type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotFiles>;
 
 const TEMPORARY: &str = "new-";
 const INCOMING: &str = "incoming";
@@ -37,9 +37,9 @@ const MARK: &str = "mark";
 const DATABASE: &str = "db";
 
 /// The snapshots of a node.
-pub(crate) struct Snapshots {
+pub(crate) struct SnapshotStore {
     root: PathBuf,
-    current: Mutex<Option<Snapshot>>,
+    current: Mutex<Option<RaftSnapshot>>,
     /// Held while a snapshot gets its final name, because a local and a received snapshot may finish concurrently.
     finishing: Mutex<()>,
     taken: AtomicU64,
@@ -48,10 +48,10 @@ pub(crate) struct Snapshots {
 
 /// The files of one snapshot. They are not deleted while a clone exists.
 #[derive(Clone, Debug)]
-pub(crate) struct SnapshotFiles(Arc<Files>);
+pub(crate) struct SnapshotFiles(Arc<SnapshotFilesInner>);
 
 #[derive(Debug)]
-struct Files {
+struct SnapshotFilesInner {
     dir: PathBuf,
     obsolete: AtomicBool,
     /// The node that sent this snapshot, if it was just received.
@@ -61,12 +61,22 @@ struct Files {
 
 impl SnapshotFiles {
     fn new(dir: PathBuf) -> Self {
-        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(false), sender: None, verified: false.into() }))
+        Self(Arc::new(SnapshotFilesInner {
+            dir,
+            obsolete: AtomicBool::new(false),
+            sender: None,
+            verified: false.into(),
+        }))
     }
 
     /// Files that are removed with their last holder, unless they are adopted.
     fn received(dir: PathBuf, sender: u64) -> Self {
-        Self(Arc::new(Files { dir, obsolete: AtomicBool::new(true), sender: Some(sender), verified: false.into() }))
+        Self(Arc::new(SnapshotFilesInner {
+            dir,
+            obsolete: AtomicBool::new(true),
+            sender: Some(sender),
+            verified: false.into(),
+        }))
     }
 
     pub(crate) fn sender(&self) -> Option<u64> {
@@ -96,7 +106,7 @@ impl SnapshotFiles {
     }
 }
 
-impl Drop for Files {
+impl Drop for SnapshotFilesInner {
     fn drop(&mut self) {
         if self.obsolete.load(Ordering::Acquire)
             && let Err(error) = files::remove_dir(&self.dir)
@@ -106,7 +116,7 @@ impl Drop for Files {
     }
 }
 
-impl Snapshots {
+impl SnapshotStore {
     /// Finds the newest complete snapshot in `root`, and deletes all others except incoming ones and those moved aside.
     /// A damaged snapshot is not an error, because a new one can be taken.
     ///
@@ -114,12 +124,12 @@ impl Snapshots {
     /// When the directory cannot be read or changed.
     pub(crate) fn open(root: PathBuf) -> anyhow::Result<Self> {
         files::make_dir(&root)?;
-        let mut newest: Option<Snapshot> = None;
-        let is_kept = |name: &String| name == INCOMING || name.starts_with(damage::ASIDE);
+        let mut newest: Option<RaftSnapshot> = None;
+        let is_kept = |name: &String| name == INCOMING || name.starts_with(damage::DAMAGED_PREFIX);
         for name in files::list_names(&root)?.into_iter().filter(|name| !is_kept(name)) {
             let dir = root.join(&name);
-            let whole = if name.starts_with(TEMPORARY) { None } else { read_snapshot(&dir) };
-            let Some(snapshot) = whole else {
+            let complete = if name.starts_with(TEMPORARY) { None } else { read_snapshot(&dir) };
+            let Some(snapshot) = complete else {
                 files::remove_dir(&dir)?;
                 continue;
             };
@@ -138,7 +148,7 @@ impl Snapshots {
         })
     }
 
-    pub(crate) fn current(&self) -> Option<Snapshot> {
+    pub(crate) fn current(&self) -> Option<RaftSnapshot> {
         self.current.lock().clone()
     }
 
@@ -151,7 +161,7 @@ impl Snapshots {
     ///
     /// # Errors
     /// When the disk fails.
-    pub(crate) fn take(&self, db: &StateDb) -> anyhow::Result<Snapshot> {
+    pub(crate) fn take(&self, db: &StateDb) -> anyhow::Result<RaftSnapshot> {
         let (last, _) = db.applied_state()?;
         if let Some(current) = self.current().filter(|current| current.meta.last_log_id >= last) {
             return Ok(current);
@@ -160,7 +170,7 @@ impl Snapshots {
         let mark = db.checkpoint(&dir.join(DATABASE))?;
         let snapshot = self.finish(&dir, &mark)?;
         self.taken.fetch_add(1, Ordering::Relaxed);
-        RarePath::SnapshotTaken.reached();
+        ConsensusRarePath::SnapshotTaken.reached();
         Ok(snapshot)
     }
 
@@ -168,7 +178,7 @@ impl Snapshots {
     ///
     /// # Errors
     /// When the disk fails.
-    pub(crate) fn retake(&self, db: &StateDb) -> anyhow::Result<Snapshot> {
+    pub(crate) fn retake(&self, db: &StateDb) -> anyhow::Result<RaftSnapshot> {
         let dir = self.temporary_dir()?;
         let mark = db.checkpoint(&dir.join(DATABASE))?;
         self.finish_unless(&dir, &mark, |_| false)
@@ -202,7 +212,7 @@ impl Snapshots {
     }
 
     /// Gives a complete snapshot its final name, and makes it the current one, unless that covers as much.
-    fn finish(&self, dir: &Path, mark: &AppliedRecord) -> anyhow::Result<Snapshot> {
+    fn finish(&self, dir: &Path, mark: &AppliedRecord) -> anyhow::Result<RaftSnapshot> {
         let last = mark.last.as_ref().map(Into::into);
         self.finish_unless(dir, mark, |current| current.meta.last_log_id >= last)
     }
@@ -211,12 +221,12 @@ impl Snapshots {
         &self,
         dir: &Path,
         mark: &AppliedRecord,
-        stays: impl FnOnce(&Snapshot) -> bool,
-    ) -> anyhow::Result<Snapshot> {
+        keep_current: impl FnOnce(&RaftSnapshot) -> bool,
+    ) -> anyhow::Result<RaftSnapshot> {
         files::write_atomically(&dir.join(MARK), |file| file.write_all(&records::seal(MARK.as_bytes(), mark)))?;
         files::sync_dir(&dir.join(DATABASE))?;
         let _finishing = self.finishing.lock();
-        if let Some(current) = self.current().filter(stays) {
+        if let Some(current) = self.current().filter(keep_current) {
             files::remove_dir(dir)?;
             return Ok(current);
         }
@@ -243,13 +253,13 @@ fn covered_index(name: &str) -> Option<u64> {
     name.split('-').next()?.parse().ok()
 }
 
-fn read_snapshot(dir: &Path) -> Option<Snapshot> {
+fn read_snapshot(dir: &Path) -> Option<RaftSnapshot> {
     let bytes = fs::read(dir.join(MARK)).ok()?;
     let mark = records::open(MARK.as_bytes(), &bytes).ok()?;
     snapshot_at(dir.to_owned(), mark).ok()
 }
 
-fn snapshot_at(dir: PathBuf, mark: AppliedRecord) -> anyhow::Result<Snapshot> {
+fn snapshot_at(dir: PathBuf, mark: AppliedRecord) -> anyhow::Result<RaftSnapshot> {
     let (last_log_id, last_membership) = mark.into_parts()?;
-    Ok(Snapshot { meta: SnapshotMeta { last_log_id, last_membership }, snapshot: SnapshotFiles::new(dir) })
+    Ok(RaftSnapshot { meta: SnapshotMeta { last_log_id, last_membership }, snapshot: SnapshotFiles::new(dir) })
 }

@@ -19,9 +19,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::super::files;
-use super::super::hooks::RarePath;
-use super::super::types::Blob;
-use super::{DATABASE, INCOMING, SnapshotFiles, Snapshots, covered_index};
+use super::super::hooks::ConsensusRarePath;
+use super::super::types::WireBytes;
+use super::{DATABASE, INCOMING, SnapshotFiles, SnapshotStore, covered_index};
 use ringmaster_platform::fs::{self, File};
 
 /// A sanity limit, above the number of files in a database of a hundred million rows.
@@ -32,71 +32,71 @@ pub(super) const PART: &str = ".part";
 
 /// The name and files of a snapshot, sent at the start of a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Offer {
+pub(crate) struct SnapshotOffer {
     pub name: String,
-    pub files: Vec<FileOffer>,
+    pub files: Vec<SnapshotFileOffer>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FileOffer {
+pub(crate) struct SnapshotFileOffer {
     pub name: String,
     pub size: u64,
 }
 
 /// A byte range of one snapshot file.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Piece {
+pub(crate) struct SnapshotChunk {
     /// The snapshot's name.
     pub snapshot: String,
     /// The file's index in the offer.
     pub file: usize,
     pub offset: u64,
-    pub data: Blob,
+    pub data: WireBytes,
     /// CRC-32C of the file from its start to the end of this chunk.
     pub crc: u32,
 }
 
 /// Receives one snapshot at a time.
-pub(crate) struct Receiver {
-    snapshots: Arc<Snapshots>,
-    incoming: Mutex<Option<Incoming>>,
+pub(crate) struct SnapshotReceiver {
+    snapshots: Arc<SnapshotStore>,
+    incoming: Mutex<Option<IncomingSnapshot>>,
     received: AtomicU64,
     resumed: AtomicU64,
 }
 
 /// The content of the file `offer`, in MessagePack.
 #[derive(Serialize, Deserialize)]
-struct Noted {
+struct StoredSnapshotOffer {
     from: u64,
-    offer: Offer,
+    offer: SnapshotOffer,
 }
 
-struct Incoming {
+struct IncomingSnapshot {
     from: u64,
-    offer: Offer,
+    offer: SnapshotOffer,
     dir: PathBuf,
-    progress: Vec<Progress>,
-    touched: Instant,
+    progress: Vec<SnapshotFileProgress>,
+    last_activity: Instant,
 }
 
 #[derive(Clone, Copy, Default)]
-struct Progress {
+struct SnapshotFileProgress {
     received: u64,
     crc: u32,
     complete: bool,
 }
 
-impl Receiver {
+impl SnapshotReceiver {
     /// Loads any transfer that the previous process left unfinished.
-    pub(crate) fn new(snapshots: Arc<Snapshots>) -> Self {
+    pub(crate) fn new(snapshots: Arc<SnapshotStore>) -> Self {
         let dir = snapshots.root.join(INCOMING);
-        let left = Incoming::left_in(&dir);
-        if left.is_none()
+        let partial = IncomingSnapshot::resume(&dir);
+        if partial.is_none()
             && let Err(error) = files::remove_dir(&dir)
         {
             tracing::warn!(%error, "cannot delete a partial snapshot: it remains on disk until the next one arrives");
         }
-        Self { snapshots, incoming: Mutex::new(left), received: AtomicU64::new(0), resumed: AtomicU64::new(0) }
+        Self { snapshots, incoming: Mutex::new(partial), received: AtomicU64::new(0), resumed: AtomicU64::new(0) }
     }
 
     /// Bytes that arrived since the start.
@@ -113,34 +113,34 @@ impl Receiver {
     ///
     /// # Errors
     /// When the offer is invalid, or the disk fails.
-    pub(crate) fn begin(&self, from: u64, offer: Offer) -> anyhow::Result<Vec<u64>> {
+    pub(crate) fn begin(&self, from: u64, offer: SnapshotOffer) -> anyhow::Result<Vec<u64>> {
         check(&offer)?;
         let mut slot = self.incoming.lock();
         let same = slot.take().filter(|incoming| incoming.from == from && incoming.offer == offer);
         let incoming = match same {
-            Some(incoming) => Incoming { touched: Instant::now(), ..incoming },
-            None => Incoming::begin(self.snapshots.root.join(INCOMING), from, offer)?,
+            Some(incoming) => IncomingSnapshot { last_activity: Instant::now(), ..incoming },
+            None => IncomingSnapshot::begin(self.snapshots.root.join(INCOMING), from, offer)?,
         };
-        let there: Vec<u64> = incoming.progress.iter().map(|file| file.received).collect();
-        self.resumed.fetch_add(there.iter().sum(), Ordering::Relaxed);
-        if there.iter().any(|bytes| *bytes > 0) {
-            RarePath::SnapshotResumed.reached();
+        let offsets: Vec<u64> = incoming.progress.iter().map(|file| file.received).collect();
+        self.resumed.fetch_add(offsets.iter().sum(), Ordering::Relaxed);
+        if offsets.iter().any(|bytes| *bytes > 0) {
+            ConsensusRarePath::SnapshotResumed.reached();
         }
         *slot = Some(incoming);
-        Ok(there)
+        Ok(offsets)
     }
 
     /// Verifies and stores a chunk.
     ///
     /// # Errors
     /// When the chunk is out of order or damaged, or the disk fails.
-    pub(crate) fn write(&self, from: u64, piece: &Piece) -> anyhow::Result<()> {
+    pub(crate) fn write(&self, from: u64, chunk: &SnapshotChunk) -> anyhow::Result<()> {
         let mut slot = self.incoming.lock();
-        let incoming = expected(&mut slot, from, &piece.snapshot)?;
-        incoming.touched = Instant::now();
-        let written = incoming.write(piece);
+        let incoming = expected(&mut slot, from, &chunk.snapshot)?;
+        incoming.last_activity = Instant::now();
+        let written = incoming.write(chunk);
         if written.is_ok() {
-            self.received.fetch_add(piece.data.0.len() as u64, Ordering::Relaxed);
+            self.received.fetch_add(chunk.data.0.len() as u64, Ordering::Relaxed);
         } else {
             // Sender and receiver may now disagree about the stored data, so the next offer starts over.
             discard(&mut slot);
@@ -149,11 +149,12 @@ impl Receiver {
     }
 
     /// Discards a transfer that has been inactive for `idle`, or whose entries this node has already applied.
-    pub(crate) fn forget(&self, idle: Duration, applied: Option<u64>) {
+    pub(crate) fn discard_stale(&self, idle: Duration, applied: Option<u64>) {
         let mut slot = self.incoming.lock();
         let old = slot.as_ref().is_some_and(|incoming| {
             let covers = covered_index(&incoming.offer.name);
-            incoming.touched.elapsed() >= idle || covers.is_some_and(|index| applied.is_some_and(|at| at >= index))
+            incoming.last_activity.elapsed() >= idle
+                || covers.is_some_and(|index| applied.is_some_and(|at| at >= index))
         });
         if old {
             discard(&mut slot);
@@ -184,73 +185,77 @@ impl Receiver {
     }
 }
 
-impl Incoming {
-    fn begin(dir: PathBuf, from: u64, offer: Offer) -> anyhow::Result<Self> {
+impl IncomingSnapshot {
+    fn begin(dir: PathBuf, from: u64, offer: SnapshotOffer) -> anyhow::Result<Self> {
         // Delete the previous transfer first, to free its space.
         files::remove_dir(&dir)?;
         files::make_dir(&dir.join(DATABASE))?;
-        let noted = Noted { from, offer };
-        let bytes = rmp_serde::to_vec_named(&noted).context("cannot encode the snapshot offer")?;
+        let stored = StoredSnapshotOffer { from, offer };
+        let bytes = rmp_serde::to_vec_named(&stored).context("cannot encode the snapshot offer")?;
         files::write_atomically(&dir.join(OFFER), |file| file.write_all(&bytes))?;
-        let Noted { from, offer } = noted;
-        let progress = vec![Progress::default(); offer.files.len()];
-        Ok(Self { from, offer, dir, progress, touched: Instant::now() })
+        let StoredSnapshotOffer { from, offer } = stored;
+        let progress = vec![SnapshotFileProgress::default(); offer.files.len()];
+        Ok(Self { from, offer, dir, progress, last_activity: Instant::now() })
     }
 
     /// Loads the transfer in `dir`, if it can be resumed.
-    fn left_in(dir: &Path) -> Option<Self> {
-        let Noted { from, offer } = rmp_serde::from_slice(&fs::read(dir.join(OFFER)).ok()?).ok()?;
+    fn resume(dir: &Path) -> Option<Self> {
+        let StoredSnapshotOffer { from, offer } = rmp_serde::from_slice(&fs::read(dir.join(OFFER)).ok()?).ok()?;
         check(&offer).ok()?;
         let database = dir.join(DATABASE);
         let mut progress = Vec::new();
         for file in &offer.files {
-            let whole = fs::metadata(database.join(&file.name)).is_ok_and(|data| data.len() == file.size);
-            progress.push(if whole {
+            let is_complete = fs::metadata(database.join(&file.name)).is_ok_and(|data| data.len() == file.size);
+            progress.push(if is_complete {
                 // The checksum of a complete file is not needed.
-                Progress { received: file.size, crc: 0, complete: true }
+                SnapshotFileProgress { received: file.size, crc: 0, complete: true }
             } else {
-                part_left(&database.join(format!("{}{PART}", file.name)), file.size).unwrap_or_default()
+                partial_progress(&database.join(format!("{}{PART}", file.name)), file.size).unwrap_or_default()
             });
         }
-        Some(Self { from, offer, dir: dir.to_owned(), progress, touched: Instant::now() })
+        Some(Self { from, offer, dir: dir.to_owned(), progress, last_activity: Instant::now() })
     }
 
-    fn write(&mut self, piece: &Piece) -> anyhow::Result<()> {
-        let (Some(offered), Some(progress)) = (self.offer.files.get(piece.file), self.progress.get_mut(piece.file))
+    fn write(&mut self, chunk: &SnapshotChunk) -> anyhow::Result<()> {
+        let (Some(offered), Some(progress)) = (self.offer.files.get(chunk.file), self.progress.get_mut(chunk.file))
         else {
-            bail!("the snapshot has no file {}", piece.file);
+            bail!("the snapshot has no file {}", chunk.file);
         };
         // An offset cannot show that an empty file is complete, so a resumed transfer sends it again.
-        if progress.complete && offered.size == 0 && piece.data.0.is_empty() {
+        if progress.complete && offered.size == 0 && chunk.data.0.is_empty() {
             return Ok(());
         }
-        let end = piece.offset + piece.data.0.len() as u64;
+        let end = chunk.offset + chunk.data.0.len() as u64;
         ensure!(
-            piece.offset == progress.received && end <= offered.size && !progress.complete,
+            chunk.offset == progress.received && end <= offered.size && !progress.complete,
             "received a chunk of {} at offset {}, expected offset {}",
             offered.name,
-            piece.offset,
+            chunk.offset,
             progress.received
         );
-        let crc = crc32c::crc32c_append(progress.crc, &piece.data.0);
-        ensure!(crc == piece.crc, "the chunk of {} at offset {} is damaged", offered.name, piece.offset);
+        let crc = crc32c::crc32c_append(progress.crc, &chunk.data.0);
+        ensure!(crc == chunk.crc, "the chunk of {} at offset {} is damaged", offered.name, chunk.offset);
         let path = self.dir.join(DATABASE).join(&offered.name);
         let complete = end == offered.size;
-        write_at(&path, piece.offset, &piece.data.0, complete)
+        write_at(&path, chunk.offset, &chunk.data.0, complete)
             .with_context(|| format!("cannot write {}", path.display()))?;
-        *progress = Progress { received: end, crc, complete };
+        *progress = SnapshotFileProgress { received: end, crc, complete };
         Ok(())
     }
 }
 
-fn expected<'a>(slot: &'a mut Option<Incoming>, from: u64, name: &str) -> anyhow::Result<&'a mut Incoming> {
+fn expected<'a>(
+    slot: &'a mut Option<IncomingSnapshot>,
+    from: u64,
+    name: &str,
+) -> anyhow::Result<&'a mut IncomingSnapshot> {
     match slot {
         Some(incoming) if incoming.from == from && incoming.offer.name == name => Ok(incoming),
         _ => bail!("no transfer of snapshot {name} from node {from} is in progress: offer it again"),
     }
 }
 
-fn check(offer: &Offer) -> anyhow::Result<()> {
+fn check(offer: &SnapshotOffer) -> anyhow::Result<()> {
     ensure!(offer.files.len() <= MAX_FILES, "the snapshot has {} files", offer.files.len());
     for file in &offer.files {
         let plain = !file.name.is_empty()
@@ -276,13 +281,13 @@ fn write_at(path: &Path, offset: u64, data: &[u8], last: bool) -> io::Result<()>
 
 /// Returns the progress of a partial file. Its tail may not have been synced, so at least one byte is left to receive,
 /// which brings a checksum.
-fn part_left(path: &Path, size: u64) -> Option<Progress> {
+fn partial_progress(path: &Path, size: u64) -> Option<SnapshotFileProgress> {
     let mut file = File::open(path).ok()?.take(size.saturating_sub(1));
     let (mut buffer, mut received, mut crc) = (vec![0; size.min(1 << 20) as usize], 0, 0);
     loop {
         let count = file.read(&mut buffer).ok()?;
         if count == 0 {
-            return Some(Progress { received, crc, complete: false });
+            return Some(SnapshotFileProgress { received, crc, complete: false });
         }
         crc = crc32c::crc32c_append(crc, &buffer[..count]);
         received += count as u64;
@@ -290,7 +295,7 @@ fn part_left(path: &Path, size: u64) -> Option<Progress> {
 }
 
 /// Abandons the incoming transfer and removes its files.
-fn discard(slot: &mut Option<Incoming>) {
+fn discard(slot: &mut Option<IncomingSnapshot>) {
     if let Some(incoming) = slot.take()
         && let Err(error) = files::remove_dir(&incoming.dir)
     {
@@ -302,13 +307,13 @@ fn discard(slot: &mut Option<Incoming>) {
 ///
 /// # Errors
 /// When the files cannot be listed.
-pub(super) fn offer_of(source: &SnapshotFiles) -> anyhow::Result<Offer> {
+pub(super) fn offer_of(source: &SnapshotFiles) -> anyhow::Result<SnapshotOffer> {
     let dir = source.database();
     let mut offered = Vec::new();
     for name in files::list_names(&dir)? {
         let size = fs::metadata(dir.join(&name)).with_context(|| format!("cannot read {name}"))?.len();
-        offered.push(FileOffer { name, size });
+        offered.push(SnapshotFileOffer { name, size });
     }
     debug_assert!(dir.ends_with(DATABASE));
-    Ok(Offer { name: source.name(), files: offered })
+    Ok(SnapshotOffer { name: source.name(), files: offered })
 }

@@ -8,17 +8,17 @@ use std::path::Path;
 
 use anyhow::Context;
 
-use super::super::damage::{self, Damaged};
+use super::super::damage::{self, DamagedStoreError};
 use super::super::files;
-use super::super::hooks::RarePath;
-use super::super::machine::Machine;
+use super::super::hooks::ConsensusRarePath;
+use super::super::machine::ReplicatedMachine;
 use super::super::records::{self, AppliedRecord};
 use super::super::state::{self, StateStore};
-use super::{DATABASE, INCOMING, MARK, Snapshots, TEMPORARY, covered_index};
+use super::{DATABASE, INCOMING, MARK, SnapshotStore, TEMPORARY, covered_index};
 use ringmaster_platform::fs;
 
-/// Opens the state in `state_root` with `open_state`, and the snapshots in `root`. The Raft log is purged up to `purged`,
-/// and ends at `last`.
+/// Opens the state in `state_root` with `open_state`, and the snapshots in `root`. The Raft log is purged up to
+/// `purged`, and ends at `last`.
 ///
 /// A damaged state is moved aside. If the log cannot bring the returned state up to date, it
 /// [is damaged](StateStore::is_damaged).
@@ -29,8 +29,8 @@ pub(crate) fn open(
     (state_root, root): (&Path, &Path),
     open_state: impl Fn() -> anyhow::Result<StateStore>,
     (purged, last): (Option<u64>, Option<u64>),
-    machine: &dyn Machine,
-) -> anyhow::Result<(StateStore, Snapshots)> {
+    machine: &dyn ReplicatedMachine,
+) -> anyhow::Result<(StateStore, SnapshotStore)> {
     files::make_dir(root)?;
     let opened = open_state().and_then(|state| {
         if !state.db().is_corrupt() {
@@ -39,7 +39,7 @@ pub(crate) fn open(
         // A corrupt state is kept for its readable rows, unless this node can rebuild all of them.
         let is_usable = |name: &String| covered_index(name) >= purged && verify(&root.join(name), &state, None).is_ok();
         if state.applied().index <= last && (purged.is_none() || finished(root)?.iter().any(is_usable)) {
-            return Err(Damaged::at(state_root, "it has a checksum error"));
+            return Err(DamagedStoreError::at(state_root, "it has a checksum error"));
         }
         tracing::error!("the state in {} has a checksum error, so check its disk", state_root.display());
         Ok(state)
@@ -47,14 +47,14 @@ pub(crate) fn open(
     let state = match opened {
         Ok(state) => state,
         Err(error) => {
-            let Some(damaged) = error.downcast_ref::<Damaged>() else { return Err(error) };
+            let Some(damaged) = error.downcast_ref::<DamagedStoreError>() else { return Err(error) };
             // Snapshots of a state that disagreed are wrong too. They go first, while the state still records that.
             if damaged.disagreed {
                 damage::move_aside(root, &finished(root)?)?;
             }
             let aside = state::move_aside(state_root)?;
             tracing::error!("{error:#}. It was moved to {} and is being rebuilt", aside.display());
-            RarePath::StateMovedAside.reached();
+            ConsensusRarePath::StateMovedAside.reached();
             open_state()?
         }
     };
@@ -65,24 +65,24 @@ pub(crate) fn open(
         if !needs_snapshot {
             tracing::warn!("the snapshot in {} is replaced by a new one: {error:#}", dir.display());
             files::remove_dir(&dir)?;
-        } else if error.is::<Damaged>() {
+        } else if error.is::<DamagedStoreError>() {
             let aside = damage::move_aside(root, &[name])?;
             tracing::error!("the snapshot in {} was moved to {}: {error:#}", dir.display(), aside.display());
         } else {
             return Err(error);
         }
     }
-    let snapshots = Snapshots::open(root.to_owned())?;
+    let snapshots = SnapshotStore::open(root.to_owned())?;
     if let Some(snapshot) = snapshots.current()
         && snapshot.meta.last_log_id.map(|id| id.index) > state.applied().index
     {
         let mark = AppliedRecord::new(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership);
         state.replace(&snapshot.snapshot.database(), &mark, machine)?;
-        RarePath::StateRestored.reached();
+        ConsensusRarePath::StateRestored.reached();
         tracing::info!(index = state.applied().index, "the state was restored from this node's snapshot");
     }
     if state.applied().index < purged {
-        state.db().set_incomplete();
+        state.db().set_damaged();
     }
     state::report_change(&state.db(), Vec::new);
     Ok((state, snapshots))
@@ -91,7 +91,7 @@ pub(crate) fn open(
 /// The names of the finished snapshots.
 fn finished(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut names = files::list_names(root)?;
-    names.retain(|name| name != INCOMING && !name.starts_with(TEMPORARY) && !name.starts_with(damage::ASIDE));
+    names.retain(|name| name != INCOMING && !name.starts_with(TEMPORARY) && !name.starts_with(damage::DAMAGED_PREFIX));
     names.retain(|name| fs::is_dir(root.join(name)));
     Ok(names)
 }
@@ -101,10 +101,11 @@ fn finished(root: &Path) -> anyhow::Result<Vec<String>> {
 fn verify(dir: &Path, state: &StateStore, applied: Option<u64>) -> anyhow::Result<()> {
     let path = dir.join(MARK);
     let bytes = match fs::read(&path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Err(Damaged::at(&path, "it is missing")),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Err(DamagedStoreError::at(&path, "it is missing")),
         read => read.with_context(|| format!("cannot read {}", path.display()))?,
     };
-    let mark: AppliedRecord = records::open(MARK.as_bytes(), &bytes).map_err(|error| Damaged::at(&path, error))?;
+    let mark: AppliedRecord =
+        records::open(MARK.as_bytes(), &bytes).map_err(|error| DamagedStoreError::at(&path, error))?;
     if mark.last.as_ref().map(|last| last.index) > applied {
         return state.verify_checkpoint(&dir.join(DATABASE), &mark);
     }

@@ -9,27 +9,27 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 
-use super::super::hooks::RarePath;
-use super::super::tasks::Tasks;
-use super::super::types::Blob;
+use super::super::hooks::ConsensusRarePath;
+use super::super::tasks::TaskSpawner;
+use super::super::types::WireBytes;
 use super::SnapshotFiles;
-use super::receive::{FileOffer, Offer, Piece, offer_of};
+use super::receive::{SnapshotChunk, SnapshotFileOffer, SnapshotOffer, offer_of};
 use ringmaster_platform::fs::File;
 
 /// The receiving side of a transfer.
-pub(crate) trait Destination: Sync {
+pub(crate) trait SnapshotDestination: Sync {
     /// Offers a snapshot. Returns how many bytes of each file the receiver already has.
-    fn begin(&self, offer: &Offer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>>;
-    fn write(&self, piece: &Piece) -> BoxFuture<'_, anyhow::Result<()>>;
+    fn begin(&self, offer: &SnapshotOffer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>>;
+    fn write(&self, chunk: &SnapshotChunk) -> BoxFuture<'_, anyhow::Result<()>>;
 }
 
 /// The chunk size and concurrency of a transfer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pieces {
+pub(crate) struct SnapshotChunking {
     /// Maximum size of a chunk.
     pub bytes: usize,
     /// Each file has one chunk in flight, so this bounds memory. Sending several files hides the network's latency.
-    pub at_once: usize,
+    pub concurrent_files: usize,
 }
 
 /// Sends all files of `source` and gives the name of the snapshot.
@@ -38,78 +38,87 @@ pub(crate) struct Pieces {
 /// When a file cannot be read, or the receiver refuses or is unreachable. No chunk is in flight afterwards.
 pub(crate) async fn send(
     source: &SnapshotFiles,
-    pieces: Pieces,
-    tasks: &Tasks,
-    destination: &dyn Destination,
+    chunking: SnapshotChunking,
+    tasks: &TaskSpawner,
+    destination: &dyn SnapshotDestination,
 ) -> anyhow::Result<String> {
     let files = source.clone();
     let offer = blocking(tasks, move || offer_of(&files)).await?;
-    let there = destination.begin(&offer).await?;
-    ensure!(there.len() == offer.files.len(), "the response to the snapshot offer lists a different number of files");
-    let transfer =
-        Transfer { source, snapshot: &offer.name, pieces, tasks, destination, failed: AtomicBool::new(false) };
+    let received = destination.begin(&offer).await?;
+    ensure!(
+        received.len() == offer.files.len(),
+        "the response to the snapshot offer lists a different number of files"
+    );
+    let transfer = OutgoingSnapshot {
+        source,
+        snapshot: &offer.name,
+        chunking,
+        tasks,
+        destination,
+        failed: AtomicBool::new(false),
+    };
     let mut files = Vec::new();
-    for (number, (file, there)) in offer.files.iter().zip(there).enumerate() {
-        files.push(transfer.send(number, file, there));
+    for (index, (file, received)) in offer.files.iter().zip(received).enumerate() {
+        files.push(transfer.send(index, file, received));
     }
-    let sent = futures_util::stream::iter(files).buffer_unordered(pieces.at_once);
+    let sent = futures_util::stream::iter(files).buffer_unordered(chunking.concurrent_files);
     // Wait for all files even after a failure, because a late chunk would disturb the next transfer.
     let results: Vec<anyhow::Result<()>> = sent.collect().await;
     results.into_iter().collect::<anyhow::Result<()>>()?;
     source.0.verified.store(false, Ordering::Release);
-    RarePath::SnapshotSent.reached();
+    ConsensusRarePath::SnapshotSent.reached();
     Ok(offer.name)
 }
 
 /// How long the receiver may take to verify and install `source`: two minutes, and a second for each MiB.
-pub(crate) async fn install_timeout(source: &SnapshotFiles, tasks: &Tasks) -> Duration {
+pub(crate) async fn install_timeout(source: &SnapshotFiles, tasks: &TaskSpawner) -> Duration {
     let files = source.clone();
     let offer = blocking(tasks, move || offer_of(&files)).await;
     let bytes: u64 = offer.iter().flat_map(|offer| &offer.files).map(|file| file.size).sum();
     Duration::from_secs(120 + (bytes >> 20))
 }
 
-struct Transfer<'a> {
+struct OutgoingSnapshot<'a> {
     source: &'a SnapshotFiles,
     snapshot: &'a str,
-    pieces: Pieces,
-    tasks: &'a Tasks,
-    destination: &'a dyn Destination,
+    chunking: SnapshotChunking,
+    tasks: &'a TaskSpawner,
+    destination: &'a dyn SnapshotDestination,
     /// Set when a file fails, to stop sending the others.
     failed: AtomicBool,
 }
 
-impl Transfer<'_> {
+impl OutgoingSnapshot<'_> {
     /// Sends one file, of which the receiver has the first `received` bytes.
-    async fn send(&self, number: usize, offered: &FileOffer, there: u64) -> anyhow::Result<()> {
-        let sent = self.send_rest(number, offered, there).await;
+    async fn send(&self, index: usize, offered: &SnapshotFileOffer, received: u64) -> anyhow::Result<()> {
+        let sent = self.send_rest(index, offered, received).await;
         self.failed.fetch_or(sent.is_err(), Ordering::Relaxed);
         sent
     }
 
-    async fn send_rest(&self, number: usize, offered: &FileOffer, there: u64) -> anyhow::Result<()> {
+    async fn send_rest(&self, index: usize, offered: &SnapshotFileOffer, received: u64) -> anyhow::Result<()> {
         let size = offered.size;
-        if there == size && size > 0 {
+        if received == size && size > 0 {
             return Ok(());
         }
-        ensure!(there <= size, "the receiver has more bytes of {} than were offered", offered.name);
+        ensure!(received <= size, "the receiver has more bytes of {} than were offered", offered.name);
         let path = self.source.database().join(&offered.name);
         let mut file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let (mut offset, mut crc) = (0, 0);
         while !self.failed.load(Ordering::Relaxed) {
             // Bytes that the receiver already has are read only for the checksum.
-            let read_only = offset < there;
-            let end = if read_only { there } else { size };
-            let step = usize::try_from(end - offset).unwrap_or(usize::MAX).min(self.pieces.bytes);
+            let checksum_only = offset < received;
+            let end = if checksum_only { received } else { size };
+            let step = usize::try_from(end - offset).unwrap_or(usize::MAX).min(self.chunking.bytes);
             let (returned, data) = blocking(self.tasks, move || read(file, step)).await?;
             file = returned;
             crc = crc32c::crc32c_append(crc, &data);
             let start = offset;
             offset += data.len() as u64;
-            if !read_only {
+            if !checksum_only {
                 let snapshot = self.snapshot.to_owned();
-                let piece = Piece { snapshot, file: number, offset: start, data: Blob(data), crc };
-                self.destination.write(&piece).await?;
+                let chunk = SnapshotChunk { snapshot, file: index, offset: start, data: WireBytes(data), crc };
+                self.destination.write(&chunk).await?;
             }
             if offset >= size {
                 break;
@@ -126,7 +135,7 @@ fn read(mut file: File, count: usize) -> anyhow::Result<(File, Bytes)> {
 }
 
 async fn blocking<T: Send + 'static>(
-    tasks: &Tasks,
+    tasks: &TaskSpawner,
     work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
 ) -> anyhow::Result<T> {
     tasks.blocking(work).await.context("cannot read the snapshot")?

@@ -6,25 +6,25 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::super::tasks::Tasks;
-use super::super::types::Blob;
+use super::super::tasks::TaskSpawner;
+use super::super::types::WireBytes;
 use super::*;
 
 /// A transfer between two directories that is interrupted after a number of pieces.
 struct Link {
-    receiver: Receiver,
+    receiver: SnapshotReceiver,
     pieces: AtomicU64,
     breaks_after: u64,
     from: u64,
 }
 
-impl Destination for Link {
-    fn begin(&self, offer: &Offer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>> {
+impl SnapshotDestination for Link {
+    fn begin(&self, offer: &SnapshotOffer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>> {
         let result = self.receiver.begin(self.from, offer.clone());
         async move { result }.boxed()
     }
 
-    fn write(&self, piece: &Piece) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn write(&self, piece: &SnapshotChunk) -> BoxFuture<'_, anyhow::Result<()>> {
         let count = self.pieces.fetch_add(1, Ordering::Relaxed);
         let result = if count == self.breaks_after {
             Err(anyhow::anyhow!("broken off"))
@@ -35,7 +35,7 @@ impl Destination for Link {
     }
 }
 
-const ONE_BY_ONE: Pieces = Pieces { bytes: 1000, at_once: 1 };
+const ONE_BY_ONE: SnapshotChunking = SnapshotChunking { bytes: 1000, concurrent_files: 1 };
 
 fn source(dir: &Path) -> SnapshotFiles {
     let snapshot = dir.join("00000000000000000009-1-1");
@@ -48,8 +48,8 @@ fn source(dir: &Path) -> SnapshotFiles {
 }
 
 fn link(dir: &Path, breaks_after: u64) -> Link {
-    let snapshots = Arc::new(Snapshots::open(dir.join("snapshots")).unwrap());
-    Link { receiver: Receiver::new(snapshots), pieces: AtomicU64::new(0), breaks_after, from: 1 }
+    let snapshots = Arc::new(SnapshotStore::open(dir.join("snapshots")).unwrap());
+    Link { receiver: SnapshotReceiver::new(snapshots), pieces: AtomicU64::new(0), breaks_after, from: 1 }
 }
 
 fn content(dir: &Path) -> Vec<(String, Vec<u8>)> {
@@ -58,13 +58,13 @@ fn content(dir: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 #[tokio::test]
-async fn a_transfer_that_broke_off_goes_on_where_it_was() {
+async fn interrupted_transfer_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let source = source(dir.path());
     let link = link(dir.path(), 10);
-    assert!(send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.is_err());
+    assert!(send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.is_err());
     assert!(link.receiver.finish(1, &source.name()).is_err(), "it is not complete");
-    let name = send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.unwrap();
+    let name = send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.unwrap();
     // 25 pieces of the table, one of each other file, and the piece that was lost.
     assert_eq!(link.pieces.load(Ordering::Relaxed), 25 + 3 + 1);
     assert!(link.receiver.finish(2, &name).is_err(), "another node's");
@@ -77,15 +77,15 @@ async fn a_transfer_that_broke_off_goes_on_where_it_was() {
 }
 
 #[tokio::test]
-async fn a_transfer_goes_on_after_the_receiver_was_killed() {
+async fn transfer_resumes_after_the_receiver_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let source = source(dir.path());
     let database = dir.path().join("snapshots").join(INCOMING).join(DATABASE);
     for lost in [0, 300] {
         let link = link(dir.path(), 10);
-        assert!(send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.is_err());
+        assert!(send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.is_err());
         assert_eq!(link.receiver.received(), 10_000);
-        drop(link); // It has no farewell: this is what a kill leaves.
+        drop(link); // No clean shutdown, as after a kill.
         let part = database.join(format!("000007.sst{}", receive::PART));
         // A partly written piece.
         let file = std::fs::OpenOptions::new().write(true).open(&part).unwrap();
@@ -93,14 +93,14 @@ async fn a_transfer_goes_on_after_the_receiver_was_killed() {
 
         let link = self::link(dir.path(), u64::MAX);
         assert!(link.receiver.finish(1, &source.name()).is_err(), "it is not complete");
-        let name = send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.unwrap();
+        let name = send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.unwrap();
         assert_eq!(link.receiver.resumed(), 10_000 - lost);
         assert_eq!(link.receiver.received(), 25_000 + 16 + 1000 - 10_000 + lost);
         drop(link);
         // The receiver is killed after the last piece but before the transfer is finished: only the empty file is sent
         // again.
         let link = self::link(dir.path(), u64::MAX);
-        send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.unwrap();
+        send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.unwrap();
         assert_eq!(link.pieces.load(Ordering::Relaxed), 1);
         let received = link.receiver.finish(1, &name).unwrap();
         assert_eq!(content(&received.database()), content(&source.database()));
@@ -110,7 +110,7 @@ async fn a_transfer_goes_on_after_the_receiver_was_killed() {
 }
 
 #[tokio::test]
-async fn of_what_a_crash_of_the_machine_left_nothing_is_believed_unchecked() {
+async fn verifies_partial_files_after_a_machine_crash() {
     let dir = tempfile::tempdir().unwrap();
     let source = source(dir.path());
     let database = dir.path().join("snapshots").join(INCOMING).join(DATABASE);
@@ -118,21 +118,21 @@ async fn of_what_a_crash_of_the_machine_left_nothing_is_believed_unchecked() {
     // Unsynced bytes have become zeros. In the second case the file has its full length but not its final name.
     for (length, resumed) in [(9_000, 9_000), (25_000, 24_999)] {
         let link = link(dir.path(), 10);
-        assert!(send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.is_err());
+        assert!(send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.is_err());
         drop(link);
         std::fs::write(&part, vec![0; length]).unwrap();
         let link = self::link(dir.path(), u64::MAX);
-        let first = send(&source, ONE_BY_ONE, &Tasks::default(), &link).await;
+        let first = send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await;
         assert_eq!(link.receiver.resumed(), resumed);
         assert!(first.unwrap_err().to_string().contains("damaged"));
-        send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.unwrap();
+        send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.unwrap();
         let received = link.receiver.finish(1, &source.name()).unwrap();
         assert_eq!(content(&received.database()), content(&source.database()));
     }
     // The stored offer is a different one, or is unreadable.
     for change in [true, false] {
         let link = link(dir.path(), 10);
-        assert!(send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.is_err());
+        assert!(send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.is_err());
         drop(link);
         if change {
             std::fs::write(source.database().join("CURRENT"), "longer than sixteen bytes").unwrap();
@@ -140,7 +140,7 @@ async fn of_what_a_crash_of_the_machine_left_nothing_is_believed_unchecked() {
             std::fs::write(dir.path().join("snapshots").join(INCOMING).join(receive::OFFER), "nonsense").unwrap();
         }
         let link = self::link(dir.path(), u64::MAX);
-        send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.unwrap();
+        send(&source, ONE_BY_ONE, &TaskSpawner::default(), &link).await.unwrap();
         assert_eq!(link.receiver.resumed(), 0);
         let received = link.receiver.finish(1, &source.name()).unwrap();
         assert_eq!(content(&received.database()), content(&source.database()));
@@ -148,19 +148,22 @@ async fn of_what_a_crash_of_the_machine_left_nothing_is_believed_unchecked() {
 }
 
 #[tokio::test]
-async fn damaged_misplaced_and_strange_pieces_are_refused() {
+async fn rejects_damaged_misplaced_and_unknown_pieces() {
     let dir = tempfile::tempdir().unwrap();
     let link = link(dir.path(), u64::MAX);
-    let offer = |name: &str| Offer { name: "s".into(), files: vec![receive::FileOffer { name: name.into(), size: 6 }] };
+    let offer = |name: &str| SnapshotOffer {
+        name: "s".into(),
+        files: vec![receive::SnapshotFileOffer { name: name.into(), size: 6 }],
+    };
     for name in ["../escape", "a/b", "", ".hidden", "nul\0"] {
         assert!(link.receiver.begin(1, offer(name)).is_err(), "{name:?}");
     }
     assert_eq!(link.receiver.begin(1, offer("f")).unwrap(), [0]);
-    let piece = |offset: u64, data: &'static [u8], crc: u32| Piece {
+    let piece = |offset: u64, data: &'static [u8], crc: u32| SnapshotChunk {
         snapshot: "s".into(),
         file: 0,
         offset,
-        data: Blob(Bytes::from_static(data)),
+        data: WireBytes(Bytes::from_static(data)),
         crc,
     };
     let crc = crc32c::crc32c(b"abc");
@@ -187,26 +190,26 @@ async fn damaged_misplaced_and_strange_pieces_are_refused() {
 }
 
 #[test]
-fn what_stopped_arriving_or_was_overtaken_does_not_stay() {
+fn removes_stalled_and_superseded_transfers() {
     let dir = tempfile::tempdir().unwrap();
     let link = link(dir.path(), u64::MAX);
     let root = dir.path().join("snapshots");
-    let offer = Offer {
+    let offer = SnapshotOffer {
         name: "00000000000000000009-1-1".into(),
-        files: vec![receive::FileOffer { name: "f".into(), size: 6 }],
+        files: vec![receive::SnapshotFileOffer { name: "f".into(), size: 6 }],
     };
     let long = std::time::Duration::from_secs(60);
     for (idle, applied, stays) in
         [(long, None, true), (long, Some(8), true), (long, Some(9), false), (std::time::Duration::ZERO, None, false)]
     {
         link.receiver.begin(1, offer.clone()).unwrap();
-        link.receiver.forget(idle, applied);
+        link.receiver.discard_stale(idle, applied);
         assert_eq!(files::list_names(&root).unwrap().len(), usize::from(stays), "{idle:?} {applied:?}");
     }
 }
 
 #[test]
-fn only_the_newest_whole_snapshot_is_kept() {
+fn retains_only_the_newest_complete_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let mark = |index| AppliedRecord {
         last: Some(records::LogIdRecord { term: 1, leader: 1, index }),
@@ -223,7 +226,7 @@ fn only_the_newest_whole_snapshot_is_kept() {
         std::fs::create_dir_all(dir.path().join(name)).unwrap();
     }
     std::fs::write(dir.path().join("00000000000000000012-1-1").join(MARK), "nonsense").unwrap();
-    let snapshots = Snapshots::open(dir.path().to_owned()).unwrap();
+    let snapshots = SnapshotStore::open(dir.path().to_owned()).unwrap();
     assert_eq!(snapshots.current().unwrap().meta.last_log_id.unwrap().index, 9);
     assert_eq!(files::list_names(dir.path()).unwrap(), [name_of(&mark(9))]);
 
@@ -238,21 +241,21 @@ fn only_the_newest_whole_snapshot_is_kept() {
 }
 
 /// A transfer over a link with high latency.
-struct LongWay(Link);
+struct SlowLink(Link);
 
-impl LongWay {
-    const WAY: Duration = Duration::from_millis(100);
+impl SlowLink {
+    const LATENCY: Duration = Duration::from_millis(100);
 }
 
-impl Destination for LongWay {
-    fn begin(&self, offer: &Offer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>> {
+impl SnapshotDestination for SlowLink {
+    fn begin(&self, offer: &SnapshotOffer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>> {
         self.0.begin(offer)
     }
 
-    fn write(&self, piece: &Piece) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn write(&self, piece: &SnapshotChunk) -> BoxFuture<'_, anyhow::Result<()>> {
         let written = self.0.write(piece);
         async move {
-            tokio::time::sleep(Self::WAY).await;
+            tokio::time::sleep(Self::LATENCY).await;
             written.await
         }
         .boxed()
@@ -260,21 +263,21 @@ impl Destination for LongWay {
 }
 
 #[tokio::test(start_paused = true)]
-async fn files_are_on_their_way_together_and_one_that_fails_ends_the_others() {
+async fn files_transfer_concurrently_and_one_failure_cancels_all() {
     let dir = tempfile::tempdir().unwrap();
     let source = source(dir.path());
     for number in 0..3 {
         let path = source.database().join(format!("00001{number}.sst"));
         std::fs::write(path, vec![number; 25_000]).unwrap();
     }
-    let pieces = Pieces { bytes: 1000, at_once: 4 };
-    let broken = LongWay(link(dir.path(), 30));
-    assert!(send(&source, pieces, &Tasks::default(), &broken).await.is_err());
+    let pieces = SnapshotChunking { bytes: 1000, concurrent_files: 4 };
+    let broken = SlowLink(link(dir.path(), 30));
+    assert!(send(&source, pieces, &TaskSpawner::default(), &broken).await.is_err());
     assert!(broken.0.pieces.load(Ordering::Relaxed) <= 30 + 4, "nobody goes on after that");
-    let (way, begun) = (LongWay(Link { breaks_after: u64::MAX, ..broken.0 }), tokio::time::Instant::now());
-    let name = send(&source, pieces, &Tasks::default(), &way).await.unwrap();
+    let (way, begun) = (SlowLink(Link { breaks_after: u64::MAX, ..broken.0 }), tokio::time::Instant::now());
+    let name = send(&source, pieces, &TaskSpawner::default(), &way).await.unwrap();
     assert!(way.0.receiver.resumed() >= 25_000, "what had come did not come again");
-    assert!(begun.elapsed() <= LongWay::WAY * 25, "{:?}", begun.elapsed());
+    assert!(begun.elapsed() <= SlowLink::LATENCY * 25, "{:?}", begun.elapsed());
     let received = way.0.receiver.finish(1, &name).unwrap();
     assert_eq!(content(&received.database()), content(&source.database()));
 }

@@ -1,15 +1,15 @@
 //! Detects that writes are missing from the middle of the state's history.
 //!
-//! RocksDB replays whichever write-ahead logs it finds. If an older one is lost or cut short and a newer one survives, the
-//! applied index is current while rows are missing. Its manifest tracks only the logs that were closed and synced.
+//! RocksDB replays whichever write-ahead logs it finds. If an older one is lost or cut short and a newer one survives,
+//! the applied index is current while rows are missing. Its manifest tracks only the logs that were closed and synced.
 //!
-//! So each write puts a numbered token and deletes the token of the previous write. Lost writes leave a token that nothing
-//! deletes. The first write also puts token 0, which stays, so that losing the beginning is detected too.
+//! So each write puts a numbered token and deletes the token of the previous write. Lost writes leave a token that
+//! nothing deletes. The first write also puts token 0, which stays, so that losing the beginning is detected too.
 //!
 //! `atomic_flush` would not detect this, and would flush every table whenever the 1 MiB memtable of a queue is full.
 
-use super::super::hooks::Bug;
-use super::medium::Change;
+use super::super::hooks::ConsensusBug;
+use super::backend::StateRowChange;
 use ringmaster_domain::{Fault, ReadStore, Table};
 
 const PREFIX: &[u8] = b"raft.write.";
@@ -21,7 +21,7 @@ fn key(token: u64) -> Vec<u8> {
 }
 
 /// The changes of the write that follows the one with token `last`.
-pub(super) fn next(last: u64) -> [Change; 2] {
+pub(super) fn next(last: u64) -> [StateRowChange; 2] {
     [(Table::Meta, key(last), (last == 0).then(Vec::new)), (Table::Meta, key(last + 1), Some(Vec::new()))]
 }
 
@@ -30,7 +30,7 @@ pub(super) fn last(store: &dyn ReadStore) -> Result<Option<u64>, Fault> {
     Ok(match &store.scan(Table::Meta, PREFIX, Some(END), 3)?[..] {
         [] => Some(0),
         [(first, _), (last, _)] if *first == key(0) => last[PREFIX.len()..].try_into().ok().map(u64::from_be_bytes),
-        _ => Bug::NoContinuityCheck.is_injected().then_some(0),
+        _ => ConsensusBug::NoContinuityCheck.is_injected().then_some(0),
     })
 }
 

@@ -1,33 +1,33 @@
 //! Records checksum errors of a generation, and verifies checkpoints.
 //!
-//! A generation with a checksum error is *corrupt*. Every row that it returns is still correct, so it may be served, but
-//! it must not be copied. `handle/corruption.rs` acts on this.
+//! A generation with a checksum error is *corrupt*. Every row that it returns is still correct, so it may be served,
+//! but it must not be copied. `handle/corruption.rs` acts on this.
 
 use std::path::Path;
 
-use super::super::damage::{self, Damaged};
-use super::super::hooks::{Bug, RarePath};
-use super::super::machine::Machine;
+use super::super::damage::{self, DamagedStoreError};
+use super::super::hooks::{ConsensusBug, ConsensusRarePath};
+use super::super::machine::ReplicatedMachine;
 use super::super::records::{self, AppliedRecord};
+use super::backend::{IoMode, StateOpenMode, StateViewKind};
 use super::generations::{self, CORRUPT};
-use super::medium::{Access, Pace, Walk};
 use super::{APPLIED_KEY, StateDb, StateStore, continuity};
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Scope, Table};
+use ringmaster_domain::{AccessScope, Fault, ReadStore, Table};
 
 /// Reads of a generation. A checksum error marks it as corrupt.
-pub(crate) struct Reads<'a>(pub(super) &'a StateDb, pub(super) Box<dyn ReadStore + 'a>);
+pub(crate) struct CheckedStateReader<'a>(pub(super) &'a StateDb, pub(super) Box<dyn ReadStore + 'a>);
 
-impl ReadStore for Reads<'_> {
+impl ReadStore for CheckedStateReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.1.get(table, key).inspect_err(|fault| self.0.note_fault(fault))
+        self.1.get(table, key).inspect_err(|fault| self.0.record_fault(fault))
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
-        self.1.scan(table, from, to, limit).inspect_err(|fault| self.0.note_fault(fault))
+        self.1.scan(table, from, to, limit).inspect_err(|fault| self.0.record_fault(fault))
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.1.scope()
     }
 }
@@ -42,7 +42,7 @@ impl StateDb {
         self.is_damaged() || self.is_corrupt()
     }
 
-    pub(crate) fn note_fault(&self, fault: &Fault) {
+    pub(crate) fn record_fault(&self, fault: &Fault) {
         if damage::is_corruption(&fault.0) {
             self.set_corrupt(&fault.0);
         }
@@ -50,10 +50,10 @@ impl StateDb {
 
     /// Marks this generation as corrupt. The first call waits for the disk.
     fn set_corrupt(&self, cause: &str) {
-        if Bug::NoBlockVerification.is_injected() || !self.rows.set_corrupt() {
+        if ConsensusBug::NoBlockVerification.is_injected() || !self.rows.set_corrupt() {
             return;
         }
-        RarePath::CorruptionDetected.reached();
+        ConsensusRarePath::CorruptionDetected.reached();
         tracing::error!("the state of this node has a checksum error, so check its disk: {cause}");
         if let Err(error) = self.rows.set_note(CORRUPT, &[]) {
             tracing::warn!("cannot record the checksum error for the next start: {error:#}");
@@ -73,7 +73,7 @@ impl StateStore {
         let errors = db.rows.background_errors();
         // Only a write returns the cause.
         if errors > 0
-            && let Err(fault) = db.rows.write(&mut std::iter::empty(), Pace::AtOnce)
+            && let Err(fault) = db.rows.write(&mut std::iter::empty(), IoMode::NonBlocking)
             && damage::is_corruption(&fault.0)
         {
             db.set_corrupt(&fault.0);
@@ -87,15 +87,15 @@ impl StateStore {
     /// # Errors
     /// [`DamagedStoreError`], or the reason why it cannot be read.
     pub(crate) fn verify_mark(&self, dir: &Path, expected: &AppliedRecord) -> anyhow::Result<()> {
-        let checkpoint = self.generations.read(dir, Access::Verify)?;
-        let copy = checkpoint.latest(Pace::Patient);
+        let checkpoint = self.generations.read(dir, StateOpenMode::Verify)?;
+        let copy = checkpoint.latest(IoMode::Blocking);
         let classify = |fault: Fault| damage::classify(dir, &fault.0);
         let mark = copy.get(Table::Meta, APPLIED_KEY).map_err(classify)?;
         let mark = mark.map_or(Ok(AppliedRecord::default()), |bytes| records::open(APPLIED_KEY, &bytes));
         if mark.is_ok_and(|mark| mark == *expected) && continuity::last(&*copy).map_err(classify)?.is_some() {
             return Ok(());
         }
-        Err(Damaged::at(dir, "its contents do not match its applied mark"))
+        Err(DamagedStoreError::at(dir, "its contents do not match its applied mark"))
     }
 
     /// As [`Self::verify_mark`], and reads every block.
@@ -108,9 +108,13 @@ impl StateStore {
     ///
     /// # Errors
     /// When the checkpoint cannot be read.
-    pub(crate) fn new_violation(&self, dir: &Path, machine: &dyn Machine) -> anyhow::Result<Option<&'static str>> {
-        let checkpoint = self.generations.read(dir, Access::Read)?;
-        let violation = machine.violation(&*checkpoint.view(Walk::Here))?;
+    pub(crate) fn new_violation(
+        &self,
+        dir: &Path,
+        machine: &dyn ReplicatedMachine,
+    ) -> anyhow::Result<Option<&'static str>> {
+        let checkpoint = self.generations.read(dir, StateOpenMode::Read)?;
+        let violation = machine.violation(&*checkpoint.view(StateViewKind::Normal))?;
         Ok(violation.filter(|_| matches!(machine.violation(&self.db().view()), Ok(None))))
     }
 }

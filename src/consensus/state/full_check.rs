@@ -7,12 +7,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::super::hooks::RarePath;
-use super::super::machine::Machine;
-use super::generations::Generation;
+use super::super::hooks::ConsensusRarePath;
+use super::super::machine::ReplicatedMachine;
+use super::generations::StateGeneration;
 use super::{StateDb, is_local};
 use ringmaster_domain::{Fault, ReadStore, Table};
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::hashing::Sha256Hasher;
 use ringmaster_platform::host;
 
 /// The note (a small file in a generation's folder) that stores its [`StateVerification`].
@@ -26,7 +26,7 @@ const PAGE: usize = 1024;
 
 /// One node's result of a full check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CheckResult {
+pub(crate) struct FullCheckResult {
     /// The log entry at which the state was hashed.
     pub index: u64,
     /// SHA-256 in hexadecimal; `None` when the state could not be read.
@@ -34,7 +34,7 @@ pub(crate) struct CheckResult {
     pub rows: u64,
 }
 
-impl CheckResult {
+impl FullCheckResult {
     /// Whether two results of the same check prove equal states.
     pub(crate) fn matches(&self, other: &Self) -> bool {
         self.digest.is_some() && self == other
@@ -43,39 +43,39 @@ impl CheckResult {
 
 /// The outcome of full checks for one generation of the state. It is local to the node and survives restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Verification {
+pub(crate) struct StateVerification {
     /// The generation came from a snapshot, and no full check has matched an independent node yet.
     pub unverified: bool,
     /// The node that sent that snapshot.
     pub sender: Option<u64>,
-    pub result: Option<CheckResult>,
+    pub result: Option<FullCheckResult>,
 }
 
 /// The full checks of one generation.
-pub(super) struct Checks {
-    verification: Mutex<Verification>,
+pub(super) struct FullCheckState {
+    verification: Mutex<StateVerification>,
     /// Serializes changes, so that readers of `verification` never wait for the disk.
     saving: Mutex<()>,
     /// The index of the check in progress, or 0. Changing it cancels that check.
     running: AtomicU64,
 }
 
-impl Checks {
-    pub(super) fn load(rows: &Generation) -> Self {
+impl FullCheckState {
+    pub(super) fn load(rows: &StateGeneration) -> Self {
         let parse = |bytes: &[u8]| serde_json::from_slice(bytes).ok().filter(|(format, _)| *format == FORMAT);
-        let stored: Option<(u32, Verification)> = match rows.note(NOTE) {
-            Ok(None) => Some((FORMAT, Verification::default())),
+        let stored: Option<(u32, StateVerification)> = match rows.note(NOTE) {
+            Ok(None) => Some((FORMAT, StateVerification::default())),
             Ok(Some(bytes)) => parse(&bytes),
             Err(_) => None,
         };
-        let unknown = Verification { unverified: true, ..Verification::default() };
+        let unknown = StateVerification { unverified: true, ..StateVerification::default() };
         let verification = Mutex::new(stored.map_or(unknown, |(_, verification)| verification));
         Self { verification, saving: Mutex::default(), running: AtomicU64::new(0) }
     }
 }
 
 impl StateDb {
-    pub(crate) fn verification(&self) -> Verification {
+    pub(crate) fn verification(&self) -> StateVerification {
         self.checks.verification.lock().clone()
     }
 
@@ -83,7 +83,7 @@ impl StateDb {
     ///
     /// # Errors
     /// When the disk fails.
-    pub(crate) fn change_verification(&self, change: impl FnOnce(&mut Verification)) -> anyhow::Result<()> {
+    pub(crate) fn change_verification(&self, change: impl FnOnce(&mut StateVerification)) -> anyhow::Result<()> {
         let _saving = self.checks.saving.lock();
         let mut next = self.verification();
         change(&mut next);
@@ -107,8 +107,13 @@ impl StateDb {
     ///
     /// # Errors
     /// When the result cannot be stored.
-    pub(crate) fn run_check(&self, index: u64, machine: &dyn Machine, pinned: impl FnOnce()) -> anyhow::Result<()> {
-        let view = self.view_once();
+    pub(crate) fn run_check(
+        &self,
+        index: u64,
+        machine: &dyn ReplicatedMachine,
+        pinned: impl FnOnce(),
+    ) -> anyhow::Result<()> {
+        let view = self.view_for_scan();
         pinned();
         let pause = |bytes: u64| {
             if !host::is_simulated() {
@@ -118,10 +123,10 @@ impl StateDb {
         };
         let result = match digest(&view, machine, pause) {
             Ok(None) => return Ok(()),
-            Ok(Some((digest, rows))) => CheckResult { index, digest: Some(digest), rows },
+            Ok(Some((digest, rows))) => FullCheckResult { index, digest: Some(digest), rows },
             Err(fault) => {
                 tracing::error!(index, "the full check cannot read the state: {fault}");
-                CheckResult { index, digest: None, rows: 0 }
+                FullCheckResult { index, digest: None, rows: 0 }
             }
         };
         self.change_verification(|verification| {
@@ -129,7 +134,7 @@ impl StateDb {
                 verification.result = Some(result);
             }
         })?;
-        RarePath::FullCheck.reached();
+        ConsensusRarePath::FullCheck.reached();
         // It fails when a newer check was announced, which then stays announced.
         let _ = self.checks.running.compare_exchange(index, 0, Ordering::AcqRel, Ordering::Acquire);
         Ok(())
@@ -141,10 +146,10 @@ impl StateDb {
 /// Empty tables contribute nothing, so a release that knows the tables of a later schema computes the same digest.
 fn digest(
     store: &dyn ReadStore,
-    machine: &dyn Machine,
+    machine: &dyn ReplicatedMachine,
     mut pause: impl FnMut(u64) -> bool,
 ) -> Result<Option<(String, u64)>, Fault> {
-    let (mut hash, mut rows, mut buffer) = (Hasher::new(), 0, Vec::new());
+    let (mut hash, mut rows, mut buffer) = (Sha256Hasher::new(), 0, Vec::new());
     let mut tables = Table::KNOWN;
     tables.sort_unstable_by_key(|table| table.name());
     for table in tables {

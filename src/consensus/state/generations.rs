@@ -18,10 +18,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use anyhow::Context;
 
-use super::super::damage::{self, Damaged};
+use super::super::damage::{self, DamagedStoreError};
 use super::super::files;
-use super::super::hooks::Bug;
-use super::medium::{Access, Rows};
+use super::super::hooks::ConsensusBug;
+use super::backend::{StateBackend, StateOpenMode};
 use super::on_disk;
 use ringmaster_platform::fs;
 
@@ -31,31 +31,31 @@ const CURRENT: &str = "current";
 /// and is moved aside instead of deleted.
 pub(crate) const DISAGREES: &str = "DISAGREES";
 
-/// The empty note of a generation that had a checksum error. Such a generation is verified whenever it is opened, and is
-/// moved aside instead of deleted.
+/// The empty note of a generation that had a checksum error. Such a generation is verified whenever it is opened, and
+/// is moved aside instead of deleted.
 pub(super) const CORRUPT: &str = "CORRUPT";
 
 /// A directory with generations.
-pub(super) struct Generations {
+pub(super) struct StateGenerations {
     root: PathBuf,
-    shared: ringmaster_rocks::Shared,
+    rocks: ringmaster_rocks::RocksOptionsFactory,
     /// The current generation.
     generation: AtomicU64,
 }
 
 /// One generation of the database. Its files stay while it is open.
-pub(super) struct Generation {
+pub(super) struct StateGeneration {
     dir: PathBuf,
     /// Taken when this is dropped, so that the database closes before its files are removed.
-    rows: Option<Box<dyn Rows>>,
+    backend: Option<Box<dyn StateBackend>>,
     obsolete: AtomicBool,
-    access: Access,
+    access: StateOpenMode,
     corrupt: AtomicBool,
 }
 
-impl Generations {
-    pub(super) fn new(shared: &ringmaster_rocks::Shared, root: PathBuf) -> Self {
-        Self { root, shared: shared.clone(), generation: AtomicU64::new(0) }
+impl StateGenerations {
+    pub(super) fn new(rocks: &ringmaster_rocks::RocksOptionsFactory, root: PathBuf) -> Self {
+        Self { root, rocks: rocks.clone(), generation: AtomicU64::new(0) }
     }
 
     fn next(&self) -> u64 {
@@ -63,7 +63,7 @@ impl Generations {
     }
 
     /// Opens the current generation, or creates an empty one.
-    pub(super) fn open(&self) -> anyhow::Result<Generation> {
+    pub(super) fn open(&self) -> anyhow::Result<StateGeneration> {
         let root = &self.root;
         files::make_dir(root)?;
         let present = generations(root)?;
@@ -71,24 +71,24 @@ impl Generations {
             Some(bytes) => String::from_utf8_lossy(&bytes)
                 .trim()
                 .parse()
-                .map_err(|_| Damaged::at(root, format!("its file {CURRENT} does not contain a number")))?,
+                .map_err(|_| DamagedStoreError::at(root, format!("its file {CURRENT} does not contain a number")))?,
             None if present.is_empty() => {
                 point_to(root, 1)?;
                 1
             }
-            None => return Err(Damaged::at(root, format!("its file {CURRENT} is missing"))),
+            None => return Err(DamagedStoreError::at(root, format!("its file {CURRENT} is missing"))),
         };
         let dir = root.join(generation.to_string());
         if let Some(reason) = read_file(&dir.join(DISAGREES))? {
             let what = String::from_utf8_lossy(&reason).into_owned();
-            return Err(Damaged { place: dir, what, disagreed: true }.into());
+            return Err(DamagedStoreError { place: dir, what, disagreed: true }.into());
         }
         // RocksDB would create an empty database over what is left of the old one.
         if read_file(&dir.join("CURRENT"))?.is_none() {
             let is_data = |name: &String| name.ends_with(".sst") || name.ends_with(".log");
             let has_data = fs::is_dir(&dir) && files::list_names(&dir)?.iter().any(is_data);
             if has_data || present.iter().any(|other| *other != generation) {
-                return Err(Damaged::at(&dir, "its file CURRENT is missing"));
+                return Err(DamagedStoreError::at(&dir, "its file CURRENT is missing"));
             }
             // RocksDB would create the folder without syncing its name.
             files::make_dir(&dir)?;
@@ -98,13 +98,15 @@ impl Generations {
             match verify_blocks(&dir) {
                 // The error was in memory or on the way from the disk, or the file was restored.
                 Ok(()) => fs::remove_file(dir.join(CORRUPT))?,
-                Err(error) if is_bad_block(&error) => return Generation::open(&self.shared, dir, Access::Corrupt),
+                Err(error) if is_bad_block(&error) => {
+                    return StateGeneration::open(&self.rocks, dir, StateOpenMode::Corrupt);
+                }
                 Err(error) => return Err(error),
             }
         }
-        match Generation::open(&self.shared, dir.clone(), Access::Write) {
+        match StateGeneration::open(&self.rocks, dir.clone(), StateOpenMode::Write) {
             Err(error) if is_bad_block(&error) => {
-                let generation = Generation::open(&self.shared, dir, Access::Corrupt)?;
+                let generation = StateGeneration::open(&self.rocks, dir, StateOpenMode::Corrupt)?;
                 generation.set_note(CORRUPT, &[])?;
                 Ok(generation)
             }
@@ -113,23 +115,23 @@ impl Generations {
     }
 
     /// Removes the other generations. To be called once the current one is known to be sound.
-    pub(super) fn sweep(&self) -> anyhow::Result<()> {
+    pub(super) fn remove_others(&self) -> anyhow::Result<()> {
         let current = self.generation.load(Ordering::Relaxed);
         let mut others = generations(&self.root)?.into_iter().filter(|generation| *generation != current);
         others.try_for_each(|generation| discard(&self.root.join(generation.to_string())))
     }
 
     /// Opens a checkpoint without changing it.
-    pub(super) fn read(&self, checkpoint: &Path, access: Access) -> anyhow::Result<Generation> {
-        Generation::open(&self.shared, checkpoint.to_owned(), access)
+    pub(super) fn read(&self, checkpoint: &Path, access: StateOpenMode) -> anyhow::Result<StateGeneration> {
+        StateGeneration::open(&self.rocks, checkpoint.to_owned(), access)
     }
 
     /// Builds the generation after the current one from a checkpoint, which stays as it is.
-    pub(super) fn build(&self, checkpoint: &Path) -> anyhow::Result<Generation> {
+    pub(super) fn build(&self, checkpoint: &Path) -> anyhow::Result<StateGeneration> {
         let dir = self.root.join(self.next().to_string());
         files::remove_dir(&dir)?;
         files::clone_database(checkpoint, &dir)?;
-        Generation::open(&self.shared, dir, Access::Write)
+        StateGeneration::open(&self.rocks, dir, StateOpenMode::Write)
     }
 
     /// Makes the generation that was built last the current one, durably.
@@ -144,8 +146,11 @@ impl Generations {
 ///
 /// # Errors
 /// When there is none, or it cannot be read.
-pub(super) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<Generation> {
-    Generation::open(shared, current_dir(root)?, Access::Read)
+pub(super) fn open_read_only(
+    rocks: &ringmaster_rocks::RocksOptionsFactory,
+    root: &Path,
+) -> anyhow::Result<StateGeneration> {
+    StateGeneration::open(rocks, current_dir(root)?, StateOpenMode::Read)
 }
 
 /// The folder of the current generation in `root`.
@@ -161,8 +166,8 @@ pub(crate) fn current_dir(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(dir)
 }
 
-/// Removes writes from the history of the closed state in a simulated node's `data_dir`, as when one of several write-ahead
-/// logs is lost. `pick` gets the number of writes and selects those to remove.
+/// Removes writes from the history of the closed state in a simulated node's `data_dir`, as when one of several
+/// write-ahead logs is lost. `pick` gets the number of writes and selects those to remove.
 ///
 /// # Errors
 /// When there is no state, or the disk fails.
@@ -171,10 +176,15 @@ pub fn lose_writes(data_dir: &Path, pick: impl FnOnce(usize) -> std::ops::Range<
     Ok(ringmaster_rocks::model::lose_writes(&current_dir(&data_dir.join("state"))?, pick)?)
 }
 
-impl Generation {
-    fn open(shared: &ringmaster_rocks::Shared, dir: PathBuf, access: Access) -> anyhow::Result<Self> {
-        let (rows, corrupt) = (Some(open_rows(shared, &dir, access)?), AtomicBool::new(access == Access::Corrupt));
-        Ok(Self { rows, dir, obsolete: AtomicBool::new(false), access, corrupt })
+impl StateGeneration {
+    fn open(
+        rocks: &ringmaster_rocks::RocksOptionsFactory,
+        dir: PathBuf,
+        access: StateOpenMode,
+    ) -> anyhow::Result<Self> {
+        let (backend, corrupt) =
+            (Some(open_backend(rocks, &dir, access)?), AtomicBool::new(access == StateOpenMode::Corrupt));
+        Ok(Self { backend, dir, obsolete: AtomicBool::new(false), access, corrupt })
     }
 
     pub(super) fn is_corrupt(&self) -> bool {
@@ -183,11 +193,11 @@ impl Generation {
 
     /// Returns whether the mark is new. A read-only generation is never marked.
     pub(super) fn set_corrupt(&self) -> bool {
-        self.access == Access::Write && !self.corrupt.swap(true, Ordering::AcqRel)
+        self.access == StateOpenMode::Write && !self.corrupt.swap(true, Ordering::AcqRel)
     }
 
     /// Its folder, for messages.
-    pub(super) fn place(&self) -> &Path {
+    pub(super) fn dir(&self) -> &Path {
         &self.dir
     }
 
@@ -208,17 +218,21 @@ impl Generation {
     }
 }
 
-fn open_rows(shared: &ringmaster_rocks::Shared, dir: &Path, access: Access) -> anyhow::Result<Box<dyn Rows>> {
+fn open_backend(
+    rocks: &ringmaster_rocks::RocksOptionsFactory,
+    dir: &Path,
+    access: StateOpenMode,
+) -> anyhow::Result<Box<dyn StateBackend>> {
     #[cfg(feature = "simulation")]
     if ringmaster_platform::host::is_simulated() {
         return super::model::open(dir, access);
     }
-    on_disk::open(shared, dir, access)
+    on_disk::open(rocks, dir, access)
 }
 
 /// Reads every block of the closed database in `dir`.
 pub(crate) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
-    if Bug::NoBlockVerification.is_injected() {
+    if ConsensusBug::NoBlockVerification.is_injected() {
         return Ok(());
     }
     #[cfg(feature = "simulation")]
@@ -230,20 +244,20 @@ pub(crate) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
 
 /// Whether the damage is confined to a block of a table file.
 fn is_bad_block(error: &anyhow::Error) -> bool {
-    error.downcast_ref::<Damaged>().is_some_and(|damaged| damaged.what.contains("block checksum mismatch"))
+    error.downcast_ref::<DamagedStoreError>().is_some_and(|damaged| damaged.what.contains("block checksum mismatch"))
 }
 
-impl Deref for Generation {
-    type Target = dyn Rows;
+impl Deref for StateGeneration {
+    type Target = dyn StateBackend;
 
     fn deref(&self) -> &Self::Target {
-        self.rows.as_deref().expect("closed only when it is dropped")
+        self.backend.as_deref().expect("closed only when it is dropped")
     }
 }
 
-impl Drop for Generation {
+impl Drop for StateGeneration {
     fn drop(&mut self) {
-        drop(self.rows.take());
+        drop(self.backend.take());
         if self.obsolete.load(Ordering::Acquire)
             && let Err(error) = discard(&self.dir)
         {

@@ -1,11 +1,11 @@
 //! Stores the replicated state, and replaces it when a snapshot is installed. `backend` abstracts the storage engine.
 
+mod backend;
 mod cache;
 mod continuity;
 mod corruption;
 mod full_check;
 mod generations;
-mod medium;
 #[cfg(feature = "simulation")]
 mod model;
 mod observed;
@@ -24,28 +24,28 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use anyhow::Context;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
-use self::cache::{BesideHeld, Held};
-use self::corruption::Reads;
-use self::full_check::Checks;
-pub(crate) use self::full_check::{CheckResult, Verification};
+pub(crate) use self::backend::IoMode;
+use self::backend::{StateRowChange, StateViewKind};
+use self::cache::{CachedStateReader, StateRowCache};
+use self::corruption::CheckedStateReader;
+use self::full_check::FullCheckState;
+pub(crate) use self::full_check::{FullCheckResult, StateVerification};
 pub(crate) use self::generations::DISAGREES;
 #[cfg(feature = "simulation")]
 pub use self::generations::lose_writes;
-use self::generations::{Generation, Generations};
+use self::generations::{StateGeneration, StateGenerations};
 pub(crate) use self::generations::{current_dir, move_aside, verify_blocks};
-pub(crate) use self::medium::Pace;
-use self::medium::{Change, Walk};
 pub(crate) use self::observed::report_change;
-pub use self::observed::{AppliedEntry, State, StateChanged};
-use self::running_hash::Recent;
-use super::damage::{self, Damaged};
-use super::machine::{CHECK_KEY, Machine};
-use super::published::Published;
-use super::records::{self, AppliedRecord, CheckRecord, UsedRecord};
+pub use self::observed::{AppliedEntry, ObservedState, StateChanged};
+use self::running_hash::RecentHashes;
+use super::damage::{self, DamagedStoreError};
+use super::machine::{CHECK_KEY, ReplicatedMachine};
+use super::published::WatchedValue;
+use super::records::{self, AppliedRecord, FullCheckRecord, UsedNodeIdsRecord};
 use super::types::{LogId, StoredMembership};
 use ringmaster_domain::{ClusterTime, Fault, ReadStore, Schema, Table};
-use ringmaster_platform::hashing::Hasher;
-use ringmaster_rocks::Backlog;
+use ringmaster_platform::hashing::Sha256Hasher;
+use ringmaster_rocks::RocksBacklog;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// Keys of `Table::Meta` that start with `raft.` belong to consensus; the state machine does not touch them.
@@ -60,7 +60,7 @@ fn is_local(table: Table, key: &[u8]) -> bool {
 
 /// How far this node has applied the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Applied {
+pub(crate) struct AppliedPosition {
     pub index: Option<u64>,
     pub time: ClusterTime,
     pub schema: Schema,
@@ -68,7 +68,7 @@ pub(crate) struct Applied {
 
 /// The current and former members, as far as this node has applied the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Roster {
+pub(crate) struct MemberRoster {
     /// Voters and learners.
     pub members: BTreeSet<u64>,
     /// Every id that a member has ever had. Ids are not reused, because the old node may have cast votes and hold
@@ -76,7 +76,7 @@ pub(crate) struct Roster {
     pub used: BTreeSet<u64>,
 }
 
-impl Roster {
+impl MemberRoster {
     /// Once true, this stays true, because ids are not reused.
     pub(crate) fn was_removed(&self, id: u64) -> bool {
         self.used.contains(&id) && !self.members.contains(&id)
@@ -85,22 +85,22 @@ impl Roster {
 
 /// Owns the current generation of the state, and replaces it.
 pub(crate) struct StateStore {
-    generations: Generations,
+    generations: StateGenerations,
     current: RwLock<Arc<StateDb>>,
-    applied: Published<Applied>,
+    applied: WatchedValue<AppliedPosition>,
     /// Held while entries are applied or the generation is replaced.
     writer: Mutex<()>,
 }
 
 /// One generation of the state.
 pub(crate) struct StateDb {
-    rows: Generation,
-    held: Held,
+    rows: StateGeneration,
+    cache: StateRowCache,
     number: u64,
     /// The continuity token of the last write.
     token: AtomicU64,
-    hashes: Mutex<Recent>,
-    checks: Checks,
+    hashes: Mutex<RecentHashes>,
+    checks: FullCheckState,
     damaged: AtomicBool,
 }
 
@@ -110,29 +110,32 @@ impl StateStore {
     /// # Errors
     /// When it cannot be opened or is damaged.
     pub(crate) fn open(
-        shared: &ringmaster_rocks::Shared,
+        rocks: &ringmaster_rocks::RocksOptionsFactory,
         root: PathBuf,
         node_id: u64,
-        machine: &dyn Machine,
+        machine: &dyn ReplicatedMachine,
     ) -> anyhow::Result<Self> {
-        Self::on(Generations::new(shared, root), machine)
+        Self::with_generations(StateGenerations::new(rocks, root), machine)
             .with_context(|| format!("cannot open the state database of node {node_id}"))
     }
 
-    fn on(generations: Generations, machine: &dyn Machine) -> anyhow::Result<Self> {
-        let db = StateDb::of(generations.open()?)?;
+    fn with_generations(generations: StateGenerations, machine: &dyn ReplicatedMachine) -> anyhow::Result<Self> {
+        let db = StateDb::new(generations.open()?)?;
         let applied = db.progress(machine)?;
-        generations.sweep()?;
+        generations.remove_others()?;
         let current = RwLock::new(Arc::new(db));
-        Ok(Self { generations, current, applied: Published::new(applied), writer: Mutex::default() })
+        Ok(Self { generations, current, applied: WatchedValue::new(applied), writer: Mutex::default() })
     }
 
     /// Opens the state in the directory `root` without creating, deleting or writing anything.
     ///
     /// # Errors
     /// When there is none, or it cannot be read.
-    pub(crate) fn look(shared: &ringmaster_rocks::Shared, root: &Path) -> anyhow::Result<StateDb> {
-        StateDb::of(generations::look(shared, root)?)
+    pub(crate) fn open_read_only(
+        rocks: &ringmaster_rocks::RocksOptionsFactory,
+        root: &Path,
+    ) -> anyhow::Result<StateDb> {
+        StateDb::new(generations::open_read_only(rocks, root)?)
     }
 
     /// The current generation. A caller keeps it for one query or one batch.
@@ -140,7 +143,7 @@ impl StateStore {
         Arc::clone(&self.current.read())
     }
 
-    pub(crate) fn applied(&self) -> Applied {
+    pub(crate) fn applied(&self) -> AppliedPosition {
         *self.applied.get()
     }
 
@@ -149,11 +152,11 @@ impl StateStore {
         self.applied.wait_for(|applied| (applied.index >= Some(index)).then_some(())).await;
     }
 
-    pub(crate) fn set_applied(&self, applied: Applied) {
+    pub(crate) fn set_applied(&self, applied: AppliedPosition) {
         self.applied.publish(applied);
     }
 
-    pub(crate) fn backlog(&self) -> Backlog {
+    pub(crate) fn backlog(&self) -> RocksBacklog {
         self.db().rows.backlog()
     }
 
@@ -163,10 +166,10 @@ impl StateStore {
     }
 
     /// Excludes other writers. With [`IoMode::NonBlocking`], returns `None` if the lock is held.
-    pub(crate) fn lock_writer(&self, pace: Pace) -> Option<MutexGuard<'_, ()>> {
-        match pace {
-            Pace::AtOnce => self.writer.try_lock(),
-            Pace::Patient => Some(self.writer.lock()),
+    pub(crate) fn lock_writer(&self, mode: IoMode) -> Option<MutexGuard<'_, ()>> {
+        match mode {
+            IoMode::NonBlocking => self.writer.try_lock(),
+            IoMode::Blocking => Some(self.writer.lock()),
         }
     }
 
@@ -174,7 +177,12 @@ impl StateStore {
     ///
     /// # Errors
     /// As [`Self::install`].
-    pub(crate) fn replace(&self, source: &Path, expected: &AppliedRecord, machine: &dyn Machine) -> anyhow::Result<()> {
+    pub(crate) fn replace(
+        &self,
+        source: &Path,
+        expected: &AppliedRecord,
+        machine: &dyn ReplicatedMachine,
+    ) -> anyhow::Result<()> {
         self.install(source, expected, None, machine)
     }
 
@@ -188,13 +196,13 @@ impl StateStore {
         source: &Path,
         expected: &AppliedRecord,
         sender: Option<u64>,
-        machine: &dyn Machine,
+        machine: &dyn ReplicatedMachine,
     ) -> anyhow::Result<()> {
-        let _writer = self.lock_writer(Pace::Patient);
+        let _writer = self.lock_writer(IoMode::Blocking);
         let db = self.build(source, expected, sender)?;
         if is_injected(InjectedBug::TornSnapshotInstall) {
             // Simulates an in-place installation that is interrupted after writing the applied mark.
-            self.db().write(std::iter::empty(), expected, None, Pace::Patient)?;
+            self.db().write(std::iter::empty(), expected, None, IoMode::Blocking)?;
             self.set_applied(db.progress(machine)?);
             report_change(&self.db(), Vec::new);
             return Ok(());
@@ -212,13 +220,13 @@ impl StateStore {
         expected: &AppliedRecord,
         sender: Option<u64>,
     ) -> anyhow::Result<StateDb> {
-        let db = StateDb::of(self.generations.build(source)?)?;
+        let db = StateDb::new(self.generations.build(source)?)?;
         anyhow::ensure!(
             db.applied_record()? == *expected,
             "the contents of the snapshot in {} do not match its applied mark: it was not installed",
             source.display()
         );
-        db.change_verification(|it| *it = Verification { unverified: true, sender, result: None })?;
+        db.change_verification(|it| *it = StateVerification { unverified: true, sender, result: None })?;
         Ok(db)
     }
 
@@ -226,7 +234,7 @@ impl StateStore {
     ///
     /// # Errors
     /// When its schema is unknown, or the disk fails.
-    pub(crate) fn switch(&self, mut db: StateDb, machine: &dyn Machine) -> anyhow::Result<()> {
+    pub(crate) fn switch(&self, mut db: StateDb, machine: &dyn ReplicatedMachine) -> anyhow::Result<()> {
         let applied = db.progress(machine)?;
         db.number = self.db().number + 1;
         self.generations.switch()?;
@@ -244,18 +252,18 @@ impl StateStore {
 }
 
 impl StateDb {
-    fn of(rows: Generation) -> anyhow::Result<Self> {
-        let classify = |fault: Fault| damage::classify(rows.place(), &fault.0);
-        let held = Held::load(&*rows.latest(Pace::Patient)).map_err(classify)?;
-        let Some(token) = continuity::last(&*rows.latest(Pace::Patient)).map_err(classify)? else {
-            return Err(Damaged::at(
-                rows.place(),
+    fn new(rows: StateGeneration) -> anyhow::Result<Self> {
+        let classify = |fault: Fault| damage::classify(rows.dir(), &fault.0);
+        let cache = StateRowCache::load(&*rows.latest(IoMode::Blocking)).map_err(classify)?;
+        let Some(token) = continuity::last(&*rows.latest(IoMode::Blocking)).map_err(classify)? else {
+            return Err(DamagedStoreError::at(
+                rows.dir(),
                 "writes are missing, as when a write-ahead log is lost or truncated",
             ));
         };
-        let (checks, token) = (Checks::load(&rows), AtomicU64::new(token));
-        let db = Self { rows, held, token, checks, number: 0, hashes: Mutex::default(), damaged: false.into() };
-        let hash = running_hash::stored(&db.latest(Pace::Patient))?;
+        let (checks, token) = (FullCheckState::load(&rows), AtomicU64::new(token));
+        let db = Self { rows, cache, token, checks, number: 0, hashes: Mutex::default(), damaged: false.into() };
+        let hash = running_hash::stored(&db.latest(IoMode::Blocking))?;
         if let (Some(last), Some(hash)) = (db.applied_record()?.last, hash) {
             db.hashes().push(last.index, hash);
         }
@@ -268,15 +276,15 @@ impl StateDb {
     }
 
     /// The running hashes of the entries that were applied last.
-    pub(crate) fn hashes(&self) -> MutexGuard<'_, Recent> {
+    pub(crate) fn hashes(&self) -> MutexGuard<'_, RecentHashes> {
         self.hashes.lock()
     }
 
     /// The last full check that the log asked for.
-    pub(crate) fn last_check(&self) -> Result<Option<CheckRecord>, Fault> {
-        let bytes = self.changing().get(Table::Meta, CHECK_KEY)?;
+    pub(crate) fn last_check(&self) -> Result<Option<FullCheckRecord>, Fault> {
+        let bytes = self.latest_cached().get(Table::Meta, CHECK_KEY)?;
         let record = bytes.map(|bytes| records::open(CHECK_KEY, &bytes)).transpose();
-        record.map_err(|error| Fault(format!("the last full check in {}: {error}", self.rows.place().display())))
+        record.map_err(|error| Fault(format!("the last full check in {}: {error}", self.rows.dir().display())))
     }
 
     pub(crate) fn is_damaged(&self) -> bool {
@@ -284,7 +292,7 @@ impl StateDb {
     }
 
     /// Marks this generation as damaged for as long as it is open.
-    pub(crate) fn set_incomplete(&self) {
+    pub(crate) fn set_damaged(&self) {
         self.damaged.store(true, Ordering::Release);
     }
 
@@ -293,62 +301,72 @@ impl StateDb {
     /// # Errors
     /// When the disk fails.
     pub(crate) fn set_disagrees(&self, reason: &str) -> anyhow::Result<()> {
-        self.set_incomplete();
+        self.set_damaged();
         self.rows.set_note(DISAGREES, reason.as_bytes())
     }
 
     /// One consistent state to run a query on.
-    pub(crate) fn view(&self) -> Reads<'_> {
-        Reads(self, self.rows.view(Walk::Here))
+    pub(crate) fn view(&self) -> CheckedStateReader<'_> {
+        CheckedStateReader(self, self.rows.view(StateViewKind::Normal))
     }
 
     /// A consistent view whose reads fail if they need the disk.
-    pub(crate) fn view_cached(&self) -> Reads<'_> {
-        Reads(self, self.rows.view(Walk::Cached))
+    pub(crate) fn view_cached(&self) -> CheckedStateReader<'_> {
+        CheckedStateReader(self, self.rows.view(StateViewKind::Cached))
     }
 
     /// A consistent view for a full scan. Its reads do not evict frequently used blocks from the cache.
-    pub(crate) fn view_once(&self) -> Reads<'_> {
-        Reads(self, self.rows.view(Walk::Everywhere))
+    pub(crate) fn view_for_scan(&self) -> CheckedStateReader<'_> {
+        CheckedStateReader(self, self.rows.view(StateViewKind::FullScan))
     }
 
     /// The latest state, without a snapshot. It is consistent only for the thread that applies entries.
-    pub(crate) fn latest(&self, pace: Pace) -> Reads<'_> {
-        Reads(self, Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(pace), applies: true }))
+    pub(crate) fn latest(&self, mode: IoMode) -> CheckedStateReader<'_> {
+        CheckedStateReader(
+            self,
+            Box::new(CachedStateReader { cache: &self.cache, backend: self.rows.latest(mode), fills_cache: true }),
+        )
     }
 
     /// The latest state for other threads, which may see rows from different moments. Reads fail if they need the disk.
-    pub(crate) fn changing(&self) -> Reads<'_> {
-        Reads(self, Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(Pace::AtOnce), applies: false }))
+    pub(crate) fn latest_cached(&self) -> CheckedStateReader<'_> {
+        CheckedStateReader(
+            self,
+            Box::new(CachedStateReader {
+                cache: &self.cache,
+                backend: self.rows.latest(IoMode::NonBlocking),
+                fills_cache: false,
+            }),
+        )
     }
 
     /// Atomically writes rows and their applied mark.
     pub(crate) fn write(
         &self,
-        changes: impl Iterator<Item = Change>,
+        changes: impl Iterator<Item = StateRowChange>,
         mark: &AppliedRecord,
         used: Option<BTreeSet<u64>>,
-        pace: Pace,
+        mode: IoMode,
     ) -> Result<(), Fault> {
         let used = used.map(|ids| {
-            let record = UsedRecord { ids: ids.into_iter().collect() };
+            let record = UsedNodeIdsRecord { ids: ids.into_iter().collect() };
             (Table::Meta, USED_KEY.to_vec(), Some(records::seal(USED_KEY, &record)))
         });
         let mark = (Table::Meta, APPLIED_KEY.to_vec(), Some(records::seal(APPLIED_KEY, mark)));
-        let mut held = Vec::new();
+        let mut cached_changes = Vec::new();
         let token = self.token.load(Ordering::Relaxed);
         let changes = changes.chain([mark]).chain(used);
         let changes = changes.inspect(|change| {
-            if Held::follows(change.0) {
-                held.push(change.clone());
+            if StateRowCache::covers(change.0) {
+                cached_changes.push(change.clone());
             }
         });
         // Tokens are read only when a generation is opened, so they bypass the cache.
         self.rows
-            .write(&mut changes.chain(continuity::next(token)), pace)
-            .inspect_err(|fault| self.note_fault(fault))?;
+            .write(&mut changes.chain(continuity::next(token)), mode)
+            .inspect_err(|fault| self.record_fault(fault))?;
         self.token.store(token + 1, Ordering::Relaxed);
-        self.held.follow(held);
+        self.cache.update(cached_changes);
         Ok(())
     }
 
@@ -356,8 +374,8 @@ impl StateDb {
     /// the copy is from between two batches. The copied writes become durable in this database too, so the log may be
     /// purged up to a snapshot.
     pub(crate) fn checkpoint(&self, dir: &Path) -> anyhow::Result<AppliedRecord> {
-        let copy = self.rows.checkpoint(dir).inspect_err(|error| self.note_fault(&Fault(format!("{error:#}"))))?;
-        Ok(self.record_in(&*copy.latest(Pace::Patient))?)
+        let copy = self.rows.checkpoint(dir).inspect_err(|error| self.record_fault(&Fault(format!("{error:#}"))))?;
+        Ok(self.record_in(&*copy.latest(IoMode::Blocking))?)
     }
 
     #[cfg(test)]
@@ -366,7 +384,7 @@ impl StateDb {
     }
 
     pub(crate) fn applied_record(&self) -> Result<AppliedRecord, Fault> {
-        self.record_in(&self.latest(Pace::Patient))
+        self.record_in(&self.latest(IoMode::Blocking))
     }
 
     fn record_in(&self, store: &dyn ReadStore) -> Result<AppliedRecord, Fault> {
@@ -377,7 +395,7 @@ impl StateDb {
     }
 
     fn unreadable(&self, error: &dyn std::fmt::Display) -> Fault {
-        Fault(format!("the applied mark in {}: {error}", self.rows.place().display()))
+        Fault(format!("the applied mark in {}: {error}", self.rows.dir().display()))
     }
 
     /// The last log entry in a view of the tables.
@@ -392,37 +410,37 @@ impl StateDb {
         self.applied_record()?.into_parts().map_err(|error| self.unreadable(&error))
     }
 
-    pub(crate) fn roster(&self) -> Result<Roster, Fault> {
+    pub(crate) fn roster(&self) -> Result<MemberRoster, Fault> {
         // Use a consistent view, or a new node that is in `used` but not yet in `members` would be told that it was
         // removed. If the block is damaged, the cached rows keep status calls working, which the rebuild needs.
-        self.roster_in(&self.view()).or_else(|_| self.roster_in(&self.changing()))
+        self.roster_in(&self.view()).or_else(|_| self.roster_in(&self.latest_cached()))
     }
 
     /// Reads the used ids first, so that a concurrent write cannot make a new member look removed.
-    fn roster_in(&self, view: &dyn ReadStore) -> Result<Roster, Fault> {
+    fn roster_in(&self, view: &dyn ReadStore) -> Result<MemberRoster, Fault> {
         let used = view.get(Table::Meta, USED_KEY)?;
         let (_, membership) = self.record_in(view)?.into_parts().map_err(|error| self.unreadable(&error))?;
         let members: BTreeSet<u64> = membership.nodes().map(|(id, _)| *id).collect();
         let mut used = match used {
-            Some(bytes) => records::open::<UsedRecord>(USED_KEY, &bytes)
-                .map_err(|error| Fault(format!("the used node ids in {}: {error}", self.rows.place().display())))?
+            Some(bytes) => records::open::<UsedNodeIdsRecord>(USED_KEY, &bytes)
+                .map_err(|error| Fault(format!("the used node ids in {}: {error}", self.rows.dir().display())))?
                 .ids
                 .into_iter()
                 .collect(),
             None => BTreeSet::new(),
         };
         used.extend(&members);
-        Ok(Roster { members, used })
+        Ok(MemberRoster { members, used })
     }
 
-    fn progress(&self, machine: &dyn Machine) -> Result<Applied, Fault> {
+    fn progress(&self, machine: &dyn ReplicatedMachine) -> Result<AppliedPosition, Fault> {
         machine
-            .knows(&self.latest(Pace::Patient))
-            .map_err(|fault| Fault(format!("{}: {}", self.rows.place().display(), fault.0)))?;
+            .check_schema(&self.latest(IoMode::Blocking))
+            .map_err(|fault| Fault(format!("{}: {}", self.rows.dir().display(), fault.0)))?;
         let index = self.applied_record()?.last.map(|id| id.index);
         // An empty database may have no clock row yet.
-        let time = if index.is_some() { machine.cluster_time(&self.latest(Pace::Patient))? } else { ClusterTime(0) };
-        Ok(Applied { index, time, schema: machine.schema(&self.latest(Pace::Patient))? })
+        let time = if index.is_some() { machine.cluster_time(&self.latest(IoMode::Blocking))? } else { ClusterTime(0) };
+        Ok(AppliedPosition { index, time, schema: machine.schema(&self.latest(IoMode::Blocking))? })
     }
 }
 
@@ -433,7 +451,7 @@ impl StateDb {
 /// When the storage fails.
 pub(crate) fn digest(store: &dyn ReadStore) -> Result<(String, u64), Fault> {
     const PAGE: usize = 1024;
-    let (mut hash, mut rows) = (Hasher::new(), 0);
+    let (mut hash, mut rows) = (Sha256Hasher::new(), 0);
     let mut add = |bytes: &[u8]| {
         hash.update((bytes.len() as u64).to_be_bytes());
         hash.update(bytes);

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::Context;
 
 use super::super::damage;
-use super::medium::{Access, Change, Pace, Rows, Walk};
+use super::backend::{IoMode, StateBackend, StateOpenMode, StateRowChange, StateViewKind};
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Scope, Table};
-use ringmaster_rocks::Backlog;
-use ringmaster_rocks::model::{Batch, Database, Snapshot};
+use ringmaster_domain::{AccessScope, Fault, ReadStore, Table};
+use ringmaster_rocks::RocksBacklog;
+use ringmaster_rocks::model::{ModelBatch, ModelSnapshot, SimulatedDb};
 use ringmaster_types::simulation::tuned;
 
 /// The table of simulated damage. It has the first and last key of at most one block for each table of the state.
@@ -25,54 +25,58 @@ fn damage_keys(table: Table) -> [[u8; 2]; 2] {
 
 /// As [`on_disk::verify_blocks`](super::on_disk::verify_blocks).
 pub(super) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
-    if open(dir, Access::Read)?.has_damaged_block() { Err(damage::classify(dir, CHECKSUM_ERROR)) } else { Ok(()) }
+    if open(dir, StateOpenMode::Read)?.has_damaged_block() {
+        Err(damage::classify(dir, CHECKSUM_ERROR))
+    } else {
+        Ok(())
+    }
 }
 
-struct Model {
-    db: Database,
+struct SimulatedStateBackend {
+    db: SimulatedDb,
     dir: PathBuf,
     /// How many readers were not allowed to wait for the disk.
-    hurried: AtomicU64,
+    non_blocking_readers: AtomicU64,
 }
 
 /// As [`on_disk::open`](super::on_disk::open).
-pub(super) fn open(dir: &Path, access: Access) -> anyhow::Result<Box<dyn Rows>> {
-    let db = if matches!(access, Access::Write | Access::Corrupt) {
-        Database::open(dir)
+pub(super) fn open(dir: &Path, access: StateOpenMode) -> anyhow::Result<Box<dyn StateBackend>> {
+    let db = if matches!(access, StateOpenMode::Write | StateOpenMode::Corrupt) {
+        SimulatedDb::open(dir)
     } else {
-        Database::open_read_only(dir)
+        SimulatedDb::open_read_only(dir)
     };
     let db = db.map_err(|error| damage::classify_model(dir, &error))?;
-    Ok(Box::new(Model { db, dir: dir.to_owned(), hurried: AtomicU64::new(0) }))
+    Ok(Box::new(SimulatedStateBackend { db, dir: dir.to_owned(), non_blocking_readers: AtomicU64::new(0) }))
 }
 
-impl Model {
+impl SimulatedStateBackend {
     /// Some of the readers that must not wait for the disk miss the cache after a few reads, so that both paths run.
-    fn reader(&self, snapshot: Option<Snapshot>, is_hurried: bool) -> Reader<'_> {
+    fn reader(&self, snapshot: Option<ModelSnapshot>, is_non_blocking: bool) -> SimulatedStateReader<'_> {
         let mut cached_reads = u64::MAX;
-        if is_hurried {
-            let number = self.hurried.fetch_add(1, Ordering::Relaxed);
+        if is_non_blocking {
+            let number = self.non_blocking_readers.fetch_add(1, Ordering::Relaxed);
             let period = tuned("readers per cache miss", u64::MAX, 2..=24);
             if number.is_multiple_of(period) {
                 cached_reads = number / period % 4;
             }
         }
-        Reader { db: &self.db, snapshot, cached_reads: Cell::new(cached_reads), ignores_damage: false }
+        SimulatedStateReader { db: &self.db, snapshot, cached_reads: Cell::new(cached_reads), ignores_damage: false }
     }
 }
 
-impl Rows for Model {
-    fn view(&self, walk: Walk) -> Box<dyn ReadStore + '_> {
-        let reader = self.reader(Some(self.db.snapshot()), walk == Walk::Cached);
-        Box::new(Reader { ignores_damage: walk == Walk::Observer, ..reader })
+impl StateBackend for SimulatedStateBackend {
+    fn view(&self, kind: StateViewKind) -> Box<dyn ReadStore + '_> {
+        let reader = self.reader(Some(self.db.snapshot()), kind == StateViewKind::Cached);
+        Box::new(SimulatedStateReader { ignores_damage: kind == StateViewKind::Observer, ..reader })
     }
 
-    fn latest(&self, pace: Pace) -> Box<dyn ReadStore + '_> {
-        Box::new(self.reader(None, pace == Pace::AtOnce))
+    fn latest(&self, mode: IoMode) -> Box<dyn ReadStore + '_> {
+        Box::new(self.reader(None, mode == IoMode::NonBlocking))
     }
 
-    fn write(&self, changes: &mut dyn Iterator<Item = Change>, _: Pace) -> Result<(), Fault> {
-        let mut batch = Batch::default();
+    fn write(&self, changes: &mut dyn Iterator<Item = StateRowChange>, _: IoMode) -> Result<(), Fault> {
+        let mut batch = ModelBatch::default();
         for (table, key, value) in changes {
             match value {
                 Some(value) => batch.put(table.name(), key, value),
@@ -84,14 +88,15 @@ impl Rows for Model {
             .map_err(|error| Fault(format!("cannot write to the state database in {}: {error}", self.dir.display())))
     }
 
-    fn checkpoint(&self, dir: &Path) -> anyhow::Result<Box<dyn Rows>> {
-        let made = self.db.checkpoint(dir);
-        made.with_context(|| format!("cannot take a checkpoint of {} into {}", self.dir.display(), dir.display()))?;
-        open(dir, Access::Read)
+    fn checkpoint(&self, dir: &Path) -> anyhow::Result<Box<dyn StateBackend>> {
+        let created = self.db.checkpoint(dir);
+        created
+            .with_context(|| format!("cannot take a checkpoint of {} into {}", self.dir.display(), dir.display()))?;
+        open(dir, StateOpenMode::Read)
     }
 
     fn damage_block(&self, table: Table, first: &[u8], last: &[u8]) -> Result<(), Fault> {
-        let mut batch = Batch::default();
+        let mut batch = ModelBatch::default();
         for (key, bound) in damage_keys(table).into_iter().zip([first, last]) {
             batch.put(DAMAGE, key, bound);
         }
@@ -106,21 +111,21 @@ impl Rows for Model {
         0
     }
 
-    fn backlog(&self) -> Backlog {
-        Backlog::default()
+    fn backlog(&self) -> RocksBacklog {
+        RocksBacklog::default()
     }
 }
 
-struct Reader<'a> {
-    db: &'a Database,
+struct SimulatedStateReader<'a> {
+    db: &'a SimulatedDb,
     /// `None` to read the latest rows.
-    snapshot: Option<Snapshot>,
+    snapshot: Option<ModelSnapshot>,
     /// The number of reads that succeed.
     cached_reads: Cell<u64>,
     ignores_damage: bool,
 }
 
-impl Reader<'_> {
+impl SimulatedStateReader<'_> {
     /// Fails if a read from `from` on meets the damaged block. `reaches` says whether the read gets as far as a key.
     fn check_block(&self, table: Table, from: &[u8], reaches: impl FnOnce(&[u8]) -> bool) -> Result<(), Fault> {
         let [first, last] = damage_keys(table);
@@ -137,7 +142,7 @@ impl Reader<'_> {
     }
 }
 
-impl ReadStore for Reader<'_> {
+impl ReadStore for SimulatedStateReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.count_read()?;
         self.check_block(table, key, |first| first <= key)?;
@@ -161,7 +166,7 @@ impl ReadStore for Reader<'_> {
         Ok(rows)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         None
     }
 }

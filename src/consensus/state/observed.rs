@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::medium::{Pace, Walk};
+use super::backend::{IoMode, StateViewKind};
 use super::{StateDb, is_local};
 use ringmaster_domain::{Fault, MemoryStore, ReadStore, Store, Table};
 use ringmaster_types::simulation::observe;
@@ -13,7 +13,7 @@ use ringmaster_types::simulation::observe;
 pub struct StateChanged {
     /// The entries of one write. Empty if the state was opened or replaced.
     pub entries: Vec<AppliedEntry>,
-    pub state: State,
+    pub state: ObservedState,
 }
 
 /// A log entry that a node has applied.
@@ -27,24 +27,24 @@ pub struct AppliedEntry {
 
 /// Reports a change of the current generation to the simulator.
 pub(crate) fn report_change(db: &Arc<StateDb>, entries: impl FnOnce() -> Vec<AppliedEntry>) {
-    observe(|| StateChanged { entries: entries(), state: State::of(Arc::clone(db)) });
+    observe(|| StateChanged { entries: entries(), state: ObservedState::new(Arc::clone(db)) });
 }
 
 /// One generation of a node's state. In the simulator, reading it involves neither the disk nor randomness.
 #[derive(Clone)]
-pub struct State(Arc<StateDb>);
+pub struct ObservedState(Arc<StateDb>);
 
-impl State {
-    pub(crate) const fn of(db: Arc<StateDb>) -> Self {
+impl ObservedState {
+    pub(crate) const fn new(db: Arc<StateDb>) -> Self {
         Self(db)
     }
 
     fn view(&self) -> Box<dyn ReadStore + '_> {
-        self.0.rows.view(Walk::Observer)
+        self.0.rows.view(StateViewKind::Observer)
     }
 
-    /// Makes the node's reads of the keys from `first` to `last` fail with a checksum error, also after a restart and in
-    /// later snapshots. To be called within the node's process.
+    /// Makes the node's reads of the keys from `first` to `last` fail with a checksum error, also after a restart and
+    /// in later snapshots. To be called within the node's process.
     ///
     /// # Errors
     /// When the storage fails.
@@ -92,8 +92,8 @@ impl State {
         Ok(copy)
     }
 
-    /// Deletes the rows of `table` that `pick` selects by their key, without telling the node. Returns their number. To be
-    /// called within the node's process.
+    /// Deletes the rows of `table` that `pick` selects by their key, without telling the node. Returns their number. To
+    /// be called within the node's process.
     ///
     /// # Errors
     /// When the storage fails.
@@ -102,8 +102,8 @@ impl State {
         let lost: Vec<_> =
             keys.filter(|key| !is_local(table, key) && pick(key)).map(|key| (table, key, None)).collect();
         let count = lost.len();
-        self.0.rows.write(&mut lost.iter().cloned(), Pace::Patient)?;
-        self.0.held.follow(lost);
+        self.0.rows.write(&mut lost.iter().cloned(), IoMode::Blocking)?;
+        self.0.cache.update(lost);
         Ok(count)
     }
 }

@@ -1,34 +1,36 @@
 //! The running hash: 64 bits that depend on every row change since the cluster reached schema 2.
 //!
-//! It is advanced once per log entry, so it does not depend on how a node batches entries. It is a row of the state, so it
-//! is written atomically with the applied index and travels in snapshots. It detects accidents, not forgery: rows are
-//! hashed with CRC-32C, which the processor computes in nanoseconds.
+//! It is advanced once per log entry, so it does not depend on how a node batches entries. It is a row of the state, so
+//! it is written atomically with the applied index and travels in snapshots. It detects accidents, not forgery: rows
+//! are hashed with CRC-32C, which the processor computes in nanoseconds.
 //!
-//! Nodes of different releases compare it. Changing this function, or the rows that a command writes, needs a new schema.
+//! Nodes of different releases compare it. Changing this function, or the rows that a command writes, needs a new
+//! schema.
 
 use std::collections::VecDeque;
 
-use super::super::machine::{CHECK_KEY, Machine};
-use super::super::records::{self, HashRecord};
-use super::medium::Change;
+use super::super::machine::{CHECK_KEY, ReplicatedMachine};
+use super::super::records::{self, RunningHashRecord};
+use super::backend::StateRowChange;
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Scope, Store, Table};
+use ringmaster_domain::{AccessScope, Fault, ReadStore, Store, Table};
 
 const KEY: &[u8] = b"raft.hash";
 
 /// Entries whose hashes stay in memory (1 MiB): several seconds at the highest commit rate.
-const RECENT: usize = 1 << 17;
+const MAX_RECENT: usize = 1 << 17;
 
 /// The stored hash; `None` before schema 2.
 pub(crate) fn stored(store: &dyn ReadStore) -> Result<Option<u64>, Fault> {
     let Some(bytes) = store.get(Table::Meta, KEY)? else { return Ok(None) };
-    let record: HashRecord = records::open(KEY, &bytes).map_err(|error| Fault(format!("the running hash: {error}")))?;
+    let record: RunningHashRecord =
+        records::open(KEY, &bytes).map_err(|error| Fault(format!("the running hash: {error}")))?;
     Ok(Some(record.hash))
 }
 
 /// The row that stores `hash`.
-pub(crate) fn row(hash: u64) -> Change {
-    (Table::Meta, KEY.to_vec(), Some(records::seal(KEY, &HashRecord { hash })))
+pub(crate) fn row(hash: u64) -> StateRowChange {
+    (Table::Meta, KEY.to_vec(), Some(records::seal(KEY, &RunningHashRecord { hash })))
 }
 
 /// The finalizer of SplitMix64, a bijection.
@@ -39,16 +41,16 @@ const fn mix(mut bits: u64) -> u64 {
 }
 
 /// A store that hashes the changes of one log entry. Their order does not matter.
-pub(crate) struct Hashing<'a> {
+pub(crate) struct HashingStore<'a> {
     store: &'a mut dyn Store,
-    machine: &'a dyn Machine,
+    machine: &'a dyn ReplicatedMachine,
     sum: u64,
     /// The entry has changed the record of the last full check.
     pub changed_check: bool,
 }
 
-impl<'a> Hashing<'a> {
-    pub(crate) fn new(store: &'a mut dyn Store, machine: &'a dyn Machine) -> Self {
+impl<'a> HashingStore<'a> {
+    pub(crate) fn new(store: &'a mut dyn Store, machine: &'a dyn ReplicatedMachine) -> Self {
         Self { store, machine, sum: 0, changed_check: false }
     }
 
@@ -58,14 +60,14 @@ impl<'a> Hashing<'a> {
     }
 
     fn add(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
-        let place = crc32c::crc32c_append(crc32c::crc32c(table.name().as_bytes()), key);
+        let key_crc = crc32c::crc32c_append(crc32c::crc32c(table.name().as_bytes()), key);
         let value = value.map(|value| self.machine.comparable(table, value));
         let content = value.map_or(0, |value| crc32c::crc32c_append(u32::MAX - 1, &value));
-        self.sum = self.sum.wrapping_add(mix((u64::from(place) << 32) | u64::from(content)));
+        self.sum = self.sum.wrapping_add(mix((u64::from(key_crc) << 32) | u64::from(content)));
     }
 }
 
-impl ReadStore for Hashing<'_> {
+impl ReadStore for HashingStore<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.store.get(table, key)
     }
@@ -74,12 +76,12 @@ impl ReadStore for Hashing<'_> {
         self.store.scan(table, from, to, limit)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.store.scope()
     }
 }
 
-impl Store for Hashing<'_> {
+impl Store for HashingStore<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         if super::is_local(table, key) {
             self.changed_check |= key == CHECK_KEY;
@@ -97,18 +99,18 @@ impl Store for Hashing<'_> {
 
 /// The running hashes after the most recent entries.
 #[derive(Debug, Default)]
-pub(crate) struct Recent {
+pub(crate) struct RecentHashes {
     /// The index of the entry after the newest one.
     next: u64,
     hashes: VecDeque<u64>,
 }
 
-impl Recent {
+impl RecentHashes {
     pub(crate) fn push(&mut self, index: u64, hash: u64) {
         if index != self.next {
             self.hashes.clear();
         }
-        if self.hashes.len() == RECENT {
+        if self.hashes.len() == MAX_RECENT {
             self.hashes.pop_front();
         }
         self.hashes.push_back(hash);
@@ -132,11 +134,11 @@ mod tests {
     use super::*;
     use ringmaster_domain::MemoryStore;
 
-    type Write = (Table, &'static str, Option<&'static str>);
+    type TestRowWrite = (Table, &'static str, Option<&'static str>);
 
-    fn hash(writes: &[Write]) -> u64 {
+    fn hash(writes: &[TestRowWrite]) -> u64 {
         let mut store = MemoryStore::new();
-        let mut hashing = Hashing::new(&mut store, &Registers);
+        let mut hashing = HashingStore::new(&mut store, &Registers);
         for (table, key, value) in writes {
             match value {
                 Some(value) => hashing.put(*table, key.as_bytes(), value.as_bytes()).unwrap(),
@@ -150,7 +152,7 @@ mod tests {
     fn the_hash_depends_on_table_key_and_value_but_not_on_order_or_local_rows() {
         let (a, b) = ((Table::Names, "a", Some("1")), (Table::Names, "b", Some("2")));
         assert_eq!(hash(&[a, b]), hash(&[b, (Table::Meta, "raft.any", Some("x")), a]));
-        let different: [&[Write]; 7] = [
+        let different: [&[TestRowWrite]; 7] = [
             &[a, b],
             &[a],
             &[a, (Table::Bare, "b", Some("2"))],
@@ -171,9 +173,9 @@ mod tests {
 
     #[test]
     fn recent_hashes_are_bounded_and_found_by_index() {
-        let mut recent = Recent::default();
+        let mut recent = RecentHashes::default();
         assert_eq!((recent.newest(), recent.at(0)), (None, None));
-        let end = 15 + RECENT as u64;
+        let end = 15 + MAX_RECENT as u64;
         (10..end).for_each(|index| recent.push(index, index * 2));
         assert_eq!([14, 15, end - 1, end].map(|index| recent.at(index)), [None, Some(30), Some(2 * end - 2), None]);
         recent.push(end + 5, 1);

@@ -9,12 +9,12 @@ use std::path::Path;
 use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode};
 
 use super::super::{damage, files};
-use super::medium::{Change, Pace};
-use super::view::Latest;
-use super::{APPLIED_KEY, Held, StateDb, USED_KEY, is_local};
+use super::backend::{IoMode, StateRowChange};
+use super::view::RocksLatestReader;
+use super::{APPLIED_KEY, StateDb, StateRowCache, USED_KEY, is_local};
 use ringmaster_domain::salvage::{TableRole, role};
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Scope, Store, Table};
+use ringmaster_domain::{AccessScope, Fault, ReadStore, Store, Table};
 
 /// Rows that are read at once.
 const PAGE: usize = 1024;
@@ -23,7 +23,7 @@ const KEY_BYTES: usize = 272;
 const WRITE_BUFFER: usize = 16 << 20;
 
 /// The result of [`copy_readable`].
-pub(crate) struct Salvaged {
+pub(crate) struct SalvageOutcome {
     /// A sentence for each damaged table.
     pub losses: Vec<String>,
     /// Whether the applied mark is known to be the newest one.
@@ -34,8 +34,8 @@ pub(crate) struct Salvaged {
 ///
 /// # Errors
 /// When the database does not open, or the disk fails.
-pub(crate) fn copy_readable(dir: &Path, scratch: &Path, target: &mut dyn Store) -> anyhow::Result<Salvaged> {
-    let mut options = ringmaster_rocks::Shared::new().column_family(WRITE_BUFFER);
+pub(crate) fn copy_readable(dir: &Path, scratch: &Path, target: &mut dyn Store) -> anyhow::Result<SalvageOutcome> {
+    let mut options = ringmaster_rocks::RocksOptionsFactory::new().column_family(WRITE_BUFFER);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(false);
     options.set_disable_auto_compactions(true);
@@ -54,12 +54,13 @@ pub(crate) fn copy_readable(dir: &Path, scratch: &Path, target: &mut dyn Store) 
     files::clone_database(dir, scratch)?;
     DB::repair(&options, scratch)?;
     let (all, sound) = (open(dir)?, open(scratch)?);
-    let (all, sound) = (Latest::new(&all, Pace::Patient), Latest::new(&sound, Pace::Patient));
+    let (all, sound) =
+        (RocksLatestReader::new(&all, IoMode::Blocking), RocksLatestReader::new(&sound, IoMode::Blocking));
     let mut losses = Vec::new();
     for table in Table::KNOWN {
         losses.extend(copy_table(table, &all, &sound, target)?);
     }
-    Ok(Salvaged { losses, has_mark: matches!(all.get(Table::Meta, APPLIED_KEY), Ok(Some(_))) })
+    Ok(SalvageOutcome { losses, has_mark: matches!(all.get(Table::Meta, APPLIED_KEY), Ok(Some(_))) })
 }
 
 fn copy_table(
@@ -144,32 +145,32 @@ fn next_readable(store: &dyn ReadStore, table: Table, damaged: &[u8]) -> Option<
 }
 
 /// Changes a staged state row by row, outside of the log.
-pub(crate) struct DirectWriter<'a>(pub &'a StateDb);
+pub(crate) struct DirectStateWriter<'a>(pub &'a StateDb);
 
-impl DirectWriter<'_> {
-    fn write(&self, change: Change) -> Result<(), Fault> {
-        if Held::follows(change.0) {
-            self.0.held.follow(vec![change.clone()]);
+impl DirectStateWriter<'_> {
+    fn write(&self, change: StateRowChange) -> Result<(), Fault> {
+        if StateRowCache::covers(change.0) {
+            self.0.cache.update(vec![change.clone()]);
         }
-        self.0.rows.write(&mut std::iter::once(change), Pace::Patient)
+        self.0.rows.write(&mut std::iter::once(change), IoMode::Blocking)
     }
 }
 
-impl ReadStore for DirectWriter<'_> {
+impl ReadStore for DirectStateWriter<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.0.latest(Pace::Patient).get(table, key)
+        self.0.latest(IoMode::Blocking).get(table, key)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
-        self.0.latest(Pace::Patient).scan(table, from, to, limit)
+        self.0.latest(IoMode::Blocking).scan(table, from, to, limit)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         None
     }
 }
 
-impl Store for DirectWriter<'_> {
+impl Store for DirectStateWriter<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         self.write((table, key.to_vec(), Some(value.to_vec())))
     }
@@ -181,18 +182,18 @@ impl Store for DirectWriter<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::medium::Access;
+    use super::super::backend::StateOpenMode;
     use super::super::on_disk;
     use super::*;
     use ringmaster_domain::MemoryStore;
 
-    /// A closed database with one table file for each list of keys, whose values start with the file's position. Returns
-    /// the last file.
+    /// A closed database with one table file for each list of keys, whose values start with the file's position.
+    /// Returns the last file.
     fn database(dir: &Path, tables: &[Vec<u32>]) -> std::path::PathBuf {
-        let rows = on_disk::open(&ringmaster_rocks::Shared::new(), dir, Access::Write).unwrap();
+        let rows = on_disk::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir, StateOpenMode::Write).unwrap();
         for (position, keys) in (0..).zip(tables) {
             let row = |key: &u32| (Table::Entries, key.to_be_bytes().to_vec(), Some(vec![position; 100]));
-            rows.write(&mut keys.iter().map(row), Pace::Patient).unwrap();
+            rows.write(&mut keys.iter().map(row), IoMode::Blocking).unwrap();
             rows.flush(Table::Entries);
         }
         dir.join(files::list_names(dir).unwrap().into_iter().rfind(|name| name.ends_with(".sst")).unwrap())

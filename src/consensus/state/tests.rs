@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use rocksdb::{DB, Options};
 
-use super::super::damage::Damaged;
+use super::super::damage::DamagedStoreError;
 use super::super::files;
 use super::super::machine::tests::Registers;
 use super::super::records::AppliedRecord;
 use super::super::types::{LeaderId, LogId, StoredMembership};
-use super::{Pace, StateStore};
+use super::{IoMode, StateStore};
 use ringmaster_domain::{ReadStore, Table};
 
 /// The number of generations in a state's folder, which also holds the file that names the current one.
@@ -18,7 +18,7 @@ fn generations(dir: &Path) -> usize {
 }
 
 fn open(dir: &Path) -> StateStore {
-    StateStore::open(&ringmaster_rocks::Shared::new(), dir.to_owned(), 1, &Registers).unwrap()
+    StateStore::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir.to_owned(), 1, &Registers).unwrap()
 }
 
 /// Creates a checkpoint of a state with one row, in `dir`.
@@ -37,7 +37,7 @@ fn mark(index: u64) -> AppliedRecord {
 
 fn put(store: &StateStore, key: &[u8], index: u64) {
     let row = (Table::Names, key.to_vec(), Some(b"value".to_vec()));
-    store.db().write(std::iter::once(row), &mark(index), None, Pace::Patient).unwrap();
+    store.db().write(std::iter::once(row), &mark(index), None, IoMode::Blocking).unwrap();
 }
 
 fn has(store: &StateStore, key: &[u8]) -> bool {
@@ -45,7 +45,7 @@ fn has(store: &StateStore, key: &[u8]) -> bool {
 }
 
 #[test]
-fn a_view_shows_one_state_whatever_is_written_after() {
+fn view_ignores_later_writes() {
     let home = tempfile::tempdir().unwrap();
     let store = open(home.path());
     for (index, key) in [b"a", b"b", b"d"].into_iter().enumerate() {
@@ -59,11 +59,11 @@ fn a_view_shows_one_state_whatever_is_written_after() {
     assert_eq!(keys(view.scan(Table::Names, b"a", Some(b"d"), 10).unwrap()), [b"a".to_vec(), b"b".to_vec()]);
     assert_eq!(keys(db.view().scan(Table::Names, b"", None, 2).unwrap()), [b"a".to_vec(), b"b".to_vec()]);
     assert_eq!(view.scan(Table::Names, b"d", Some(b"a"), 10).unwrap(), []);
-    assert!(db.latest(Pace::Patient).get(Table::Names, b"c").unwrap().is_some());
+    assert!(db.latest(IoMode::Blocking).get(Table::Names, b"c").unwrap().is_some());
 }
 
 #[test]
-fn a_replaced_database_serves_its_last_reader_and_is_gone_then() {
+fn replaced_database_is_deleted_after_its_last_reader() {
     let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let store = open(home.path());
     put(&store, b"old", 1);
@@ -81,7 +81,7 @@ fn a_replaced_database_serves_its_last_reader_and_is_gone_then() {
 }
 
 #[test]
-fn a_snapshot_that_is_not_what_it_says_is_not_installed() {
+fn rejects_snapshot_with_mismatched_mark() {
     let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let store = open(home.path());
     put(&store, b"old", 1);
@@ -94,11 +94,11 @@ fn a_snapshot_that_is_not_what_it_says_is_not_installed() {
 }
 
 #[test]
-fn rows_held_in_memory_are_those_of_the_medium() {
+fn in_memory_rows_match_the_database() {
     let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let same = |store: &StateStore, value: Option<&[u8]>| {
         let db = store.db();
-        for reads in [db.latest(Pace::Patient), db.view()] {
+        for reads in [db.latest(IoMode::Blocking), db.view()] {
             assert_eq!(reads.get(Table::Servers, b"s").unwrap().as_deref(), value);
             assert_eq!(reads.scan(Table::Servers, b"", None, 2).unwrap().len(), usize::from(value.is_some()));
         }
@@ -106,7 +106,7 @@ fn rows_held_in_memory_are_those_of_the_medium() {
     let store = open(home.path());
     let write = |value: Option<&[u8]>, index| {
         let change = (Table::Servers, b"s".to_vec(), value.map(<[u8]>::to_vec));
-        store.db().write([change].into_iter(), &mark(index), None, Pace::Patient).unwrap();
+        store.db().write([change].into_iter(), &mark(index), None, IoMode::Blocking).unwrap();
         same(&store, value);
     };
     write(Some(b"1"), 1);
@@ -121,28 +121,28 @@ fn rows_held_in_memory_are_those_of_the_medium() {
 }
 
 #[test]
-fn rows_that_were_read_are_those_of_the_last_write() {
+fn cached_rows_reflect_the_last_write() {
     let home = tempfile::tempdir().unwrap();
     let store = open(home.path());
     let write = |index, value: Option<&[u8]>| {
         let row = (Table::Users, b"user".to_vec(), value.map(<[u8]>::to_vec));
-        store.db().write(std::iter::once(row), &mark(index), None, Pace::AtOnce).unwrap();
+        store.db().write(std::iter::once(row), &mark(index), None, IoMode::NonBlocking).unwrap();
     };
     for (index, value) in [Some(&b"1"[..]), Some(b"2"), None, Some(b"3")].into_iter().enumerate() {
         write(index as u64, value);
         for _ in 0..2 {
-            let read = store.db().latest(Pace::AtOnce).get(Table::Users, b"user").unwrap();
+            let read = store.db().latest(IoMode::NonBlocking).get(Table::Users, b"user").unwrap();
             assert_eq!(read.as_deref(), value);
         }
     }
     // Nothing is cached yet for the generation that replaces this one.
     let dir = tempfile::tempdir().unwrap();
     store.replace(&checkpoint_of(&dir, b"new", 7), &mark(7), &Registers).unwrap();
-    assert_eq!(store.db().latest(Pace::Patient).get(Table::Users, b"user").unwrap(), None);
+    assert_eq!(store.db().latest(IoMode::Blocking).get(Table::Users, b"user").unwrap(), None);
 }
 
 #[test]
-fn a_checkpoint_is_of_one_moment_whatever_is_written_meanwhile() {
+fn checkpoint_is_consistent_under_concurrent_writes() {
     const TABLES: [Table; 4] = [Table::Servers, Table::Names, Table::Entries, Table::Operations];
     let (home, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let store = open(home.path());
@@ -151,7 +151,7 @@ fn a_checkpoint_is_of_one_moment_whatever_is_written_meanwhile() {
         threads.spawn(|| {
             for index in 1.. {
                 let rows = TABLES.map(|table| (table, b"row".to_vec(), Some(index.to_string().into_bytes())));
-                store.db().write(rows.into_iter(), &mark(index), None, Pace::Patient).unwrap();
+                store.db().write(rows.into_iter(), &mark(index), None, IoMode::Blocking).unwrap();
                 written.store(index, Ordering::Relaxed);
                 if done.load(Ordering::Relaxed) {
                     return;
@@ -173,7 +173,7 @@ fn a_checkpoint_is_of_one_moment_whatever_is_written_meanwhile() {
         store.replace(&path, &copied, &Registers).unwrap();
         let expected = (index > 0).then(|| index.to_string().into_bytes());
         for table in TABLES {
-            assert_eq!(store.db().latest(Pace::Patient).get(table, b"row").unwrap(), expected, "{}", table.name());
+            assert_eq!(store.db().latest(IoMode::Blocking).get(table, b"row").unwrap(), expected, "{}", table.name());
         }
     }
 }
@@ -208,28 +208,30 @@ fn a_damaged_state_database_is_named_and_nothing_is_deleted() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()));
     std::fs::write(dir.path().join("current"), "first").unwrap();
-    let error = StateStore::open(&ringmaster_rocks::Shared::new(), dir.path().to_owned(), 3, &Registers).err().unwrap();
+    let error = StateStore::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir.path().to_owned(), 3, &Registers)
+        .err()
+        .unwrap();
     let text = format!("{error:#}");
-    assert!(text.contains(dir.path().to_str().unwrap()) && error.is::<Damaged>(), "{text}");
+    assert!(text.contains(dir.path().to_str().unwrap()) && error.is::<DamagedStoreError>(), "{text}");
     assert!(dir.path().join("1/CURRENT").exists());
 }
 
 /// Waits until a scan for the first row of a table skips at most `max_deletions` tombstones.
-fn settles(store: &StateStore, table: Table, most: u64) {
+fn wait_for_compaction(store: &StateStore, table: Table, max_deletions: u64) {
     let begun = Instant::now();
-    while store.db().rows.first_row_is_behind(table, most) {
+    while store.db().rows.first_row_is_behind(table, max_deletions) {
         assert!(begun.elapsed() < Duration::from_secs(30), "{table:?}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 /// Puts rows in a table and deletes them in order, all but the last.
-fn eat(store: &StateStore, table: Table, count: u32, flush: bool) {
+fn fill_and_drain(store: &StateStore, table: Table, count: u32, flush: bool) {
     for (value, count) in [(Some(b"a repair's or so"), count), (None, count - 1)] {
         for first in (0..count).step_by(1_000) {
             let rows = first..count.min(first + 1_000);
             let rows = rows.map(|row| (table, row.to_be_bytes().to_vec(), value.map(|value| value.to_vec())));
-            store.db().write(rows, &mark(1), None, Pace::Patient).unwrap();
+            store.db().write(rows, &mark(1), None, IoMode::Blocking).unwrap();
         }
         if flush {
             store.db().flush(table);
@@ -239,24 +241,24 @@ fn eat(store: &StateStore, table: Table, count: u32, flush: bool) {
 
 /// In an LSM tree, the deleted rows of a queue slow down the scan for its first row.
 #[test]
-fn the_first_row_of_a_queue_is_not_behind_all_that_was_deleted_before_it() {
+fn tombstones_at_the_head_of_a_queue_are_compacted() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
-    eat(&store, Table::Operations, 20_000, true);
-    settles(&store, Table::Operations, 1_000);
-    eat(&store, Table::Entries, 20_000, true);
+    fill_and_drain(&store, Table::Operations, 20_000, true);
+    wait_for_compaction(&store, Table::Operations, 1_000);
+    fill_and_drain(&store, Table::Entries, 20_000, true);
     let is_behind = |table, count| store.db().rows.first_row_is_behind(table, count);
     assert!(is_behind(Table::Entries, 10_000), "this table is none, and shows what it would be");
     // A table that fits into its memtable is not flushed automatically.
-    eat(&store, Table::Repairs, 150_000, false);
-    settles(&store, Table::Repairs, 50_000);
-    eat(&store, Table::Tokens, 150_000, false);
+    fill_and_drain(&store, Table::Repairs, 150_000, false);
+    wait_for_compaction(&store, Table::Repairs, 50_000);
+    fill_and_drain(&store, Table::Tokens, 150_000, false);
     assert!(is_behind(Table::Tokens, 100_000), "this one's memtable is larger, and shows what it would be");
 }
 
 /// An older release meets such a family after an upgrade was rolled back.
 #[test]
-fn a_family_that_nobody_knows_is_opened_and_left_alone() {
+fn preserves_unknown_column_families() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()));
     let generation = dir.path().join("1");
@@ -287,17 +289,17 @@ fn a_family_that_nobody_knows_is_opened_and_left_alone() {
 }
 
 #[test]
-fn what_reads_many_rows_is_not_applied_at_once() {
+fn large_scans_are_not_applied_inline() {
     let dir = tempfile::tempdir().unwrap();
     let db = open(dir.path()).db();
     for value in [Some(vec![1]), None] {
         let rows = (0..1_000_u32).map(|row| (Table::Names, row.to_be_bytes().to_vec(), value.clone()));
-        db.write(rows, &mark(1), None, Pace::Patient).unwrap();
-        for pace in [Pace::Patient, Pace::AtOnce] {
+        db.write(rows, &mark(1), None, IoMode::Blocking).unwrap();
+        for pace in [IoMode::Blocking, IoMode::NonBlocking] {
             let latest = db.latest(pace);
             let all_got = (0..1_000_u32).all(|row| latest.get(Table::Names, &row.to_be_bytes()).is_ok());
             let all_scanned = db.latest(pace).scan(Table::Names, &[], None, 1_000).is_ok();
-            assert_eq!([all_got, all_scanned], [pace == Pace::Patient; 2], "{value:?}");
+            assert_eq!([all_got, all_scanned], [pace == IoMode::Blocking; 2], "{value:?}");
         }
     }
 }
@@ -335,16 +337,17 @@ fn lost_files_are_reported_as_damage() {
         let store = open(dir.path());
         let row = (Table::Garbage, b"row".to_vec(), Some(Vec::new()));
         put(&store, b"early", 1);
-        store.db().write(std::iter::once(row), &mark(2), None, Pace::Patient).unwrap();
+        store.db().write(std::iter::once(row), &mark(2), None, IoMode::Blocking).unwrap();
         store.db().flush(Table::Garbage);
         put(&store, b"late", 3);
         drop(store);
         assert_eq!(files_named(dir.path(), ".log").len(), 2);
         damage(dir.path());
         let logs = files_named(dir.path(), ".log");
-        let opened = StateStore::open(&ringmaster_rocks::Shared::new(), dir.path().to_owned(), 1, &Registers);
+        let opened =
+            StateStore::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir.path().to_owned(), 1, &Registers);
         let error = opened.err().unwrap_or_else(|| panic!("not detected: {what}"));
-        assert!(error.is::<Damaged>(), "{what}: {error:#}");
+        assert!(error.is::<DamagedStoreError>(), "{what}: {error:#}");
         assert_eq!(files_named(dir.path(), ".log"), logs, "{what}");
     }
 }
@@ -363,8 +366,8 @@ fn writes_that_are_missing_from_an_untracked_log_are_reported_as_damage() {
     let bytes = std::fs::read(&log).unwrap();
     std::fs::write(&log, &bytes[..ends[0]]).unwrap();
     std::fs::write(dir.path().join("1/000999.log"), &bytes[ends[1]..]).unwrap();
-    let opened = StateStore::open(&ringmaster_rocks::Shared::new(), dir.path().to_owned(), 1, &Registers);
-    assert!(opened.err().unwrap().is::<Damaged>());
+    let opened = StateStore::open(&ringmaster_rocks::RocksOptionsFactory::new(), dir.path().to_owned(), 1, &Registers);
+    assert!(opened.err().unwrap().is::<DamagedStoreError>());
 }
 
 #[test]

@@ -7,9 +7,9 @@ use rocksdb::properties::NUM_DELETES_ACTIVE_MEM_TABLE;
 use rocksdb::{ColumnFamily, DB, Direction, FlushOptions, IteratorMode, ReadOptions, ReadTier, Snapshot};
 use tokio::time::Instant;
 
-use super::medium::Pace;
+use super::backend::IoMode;
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Schema, Scope, Table};
+use ringmaster_domain::{AccessScope, Fault, ReadStore, Schema, Table};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// The readahead of a scan over the whole state, in bytes.
@@ -17,7 +17,7 @@ const READAHEAD: usize = 2 << 20;
 
 /// Limit on the rows that a non-blocking reader reads, and on the deleted rows that one scan skips. They take a few
 /// milliseconds, during which heartbeats wait.
-const AT_ONCE_ROWS: usize = 500;
+const MAX_NON_BLOCKING_ROWS: usize = 500;
 
 /// A scan that takes longer may have passed over many deleted rows.
 const SLOW_SCAN: Duration = Duration::from_millis(1);
@@ -25,38 +25,38 @@ const SLOW_SCAN: Duration = Duration::from_millis(1);
 const MANY_DELETIONS: u64 = 4096;
 
 /// Reads of one consistent state, for queries.
-pub(crate) struct View<'a> {
-    families: Families<'a>,
+pub(crate) struct RocksStateView<'a> {
+    families: ColumnFamilyHandles<'a>,
     snapshot: Snapshot<'a>,
-    gets: ReadOptions,
-    once: bool,
+    get_options: ReadOptions,
+    full_scan: bool,
     cached: bool,
 }
 
-impl<'a> View<'a> {
+impl<'a> RocksStateView<'a> {
     pub(super) fn new(db: &'a DB) -> Self {
         let snapshot = db.snapshot();
-        let mut gets = ReadOptions::default();
-        gets.set_snapshot(&snapshot);
-        Self { families: Families::new(db), snapshot, gets, once: false, cached: false }
+        let mut get_options = ReadOptions::default();
+        get_options.set_snapshot(&snapshot);
+        Self { families: ColumnFamilyHandles::new(db), snapshot, get_options, full_scan: false, cached: false }
     }
 
     /// Configures the view for a full scan, whose reads must not evict frequently used blocks from the cache.
-    pub(crate) fn once(mut self) -> Self {
-        self.gets.fill_cache(false);
-        self.once = true;
+    pub(crate) fn full_scan(mut self) -> Self {
+        self.get_options.fill_cache(false);
+        self.full_scan = true;
         self
     }
 
     /// Makes reads fail if they need the disk.
     pub(crate) fn cached(mut self) -> Self {
-        self.gets.set_read_tier(ReadTier::BlockCache);
+        self.get_options.set_read_tier(ReadTier::BlockCache);
         self.cached = true;
         self
     }
 
-    /// Starts a flush if the table's memtable holds many deletions. Only compaction removes them, and after a mass deletion
-    /// they would slow down every listing until later writes have filled the memtable.
+    /// Starts a flush if the table's memtable holds many deletions. Only compaction removes them, and after a mass
+    /// deletion they would slow down every listing until later writes have filled the memtable.
     fn flush_deletions(&self, table: Table) {
         let (db, family) = (self.families.db, self.families.of(table));
         if db.property_int_value_cf(family, NUM_DELETES_ACTIVE_MEM_TABLE).ok().flatten() >= Some(MANY_DELETIONS) {
@@ -68,9 +68,9 @@ impl<'a> View<'a> {
     }
 }
 
-impl ReadStore for View<'_> {
+impl ReadStore for RocksStateView<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.families.get(table, key, &self.gets)
+        self.families.get(table, key, &self.get_options)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
@@ -78,10 +78,10 @@ impl ReadStore for View<'_> {
             return Ok(Vec::new());
         }
         if is_injected(InjectedBug::QueryOverTwoSnapshots) {
-            return Latest::new(self.families.db, Pace::Patient).scan(table, from, to, limit);
+            return RocksLatestReader::new(self.families.db, IoMode::Blocking).scan(table, from, to, limit);
         }
         let mut options = upto(to);
-        if self.once {
+        if self.full_scan {
             options.fill_cache(false);
             options.set_readahead_size(READAHEAD);
         }
@@ -99,45 +99,50 @@ impl ReadStore for View<'_> {
         rows
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         None
     }
 }
 
 /// Reads the latest state without a snapshot. It is consistent only for the thread that applies entries.
-pub(crate) struct Latest<'a> {
-    families: Families<'a>,
-    gets: ReadOptions,
-    pace: Pace,
+pub(crate) struct RocksLatestReader<'a> {
+    families: ColumnFamilyHandles<'a>,
+    get_options: ReadOptions,
+    io_mode: IoMode,
     rows_read: Cell<usize>,
 }
 
-impl<'a> Latest<'a> {
-    pub(super) fn new(db: &'a DB, pace: Pace) -> Self {
-        Self { families: Families::new(db), gets: at_pace(pace, ReadOptions::default()), pace, rows_read: Cell::new(0) }
+impl<'a> RocksLatestReader<'a> {
+    pub(super) fn new(db: &'a DB, io_mode: IoMode) -> Self {
+        Self {
+            families: ColumnFamilyHandles::new(db),
+            get_options: with_io_mode(io_mode, ReadOptions::default()),
+            io_mode,
+            rows_read: Cell::new(0),
+        }
     }
 
     fn count(&self, rows: usize) -> Result<(), Fault> {
         self.rows_read.set(self.rows_read.get() + rows);
-        if self.pace == Pace::AtOnce && self.rows_read.get() > AT_ONCE_ROWS {
+        if self.io_mode == IoMode::NonBlocking && self.rows_read.get() > MAX_NON_BLOCKING_ROWS {
             return Err(Fault("too many rows for one read".to_owned()));
         }
         Ok(())
     }
 }
 
-fn at_pace(pace: Pace, mut options: ReadOptions) -> ReadOptions {
-    if pace == Pace::AtOnce {
+fn with_io_mode(io_mode: IoMode, mut options: ReadOptions) -> ReadOptions {
+    if io_mode == IoMode::NonBlocking {
         options.set_read_tier(ReadTier::BlockCache);
-        options.set_max_skippable_internal_keys(AT_ONCE_ROWS as u64);
+        options.set_max_skippable_internal_keys(MAX_NON_BLOCKING_ROWS as u64);
     }
     options
 }
 
-impl ReadStore for Latest<'_> {
+impl ReadStore for RocksLatestReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.count(1)?;
-        self.families.get(table, key, &self.gets)
+        self.families.get(table, key, &self.get_options)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
@@ -145,26 +150,26 @@ impl ReadStore for Latest<'_> {
             return Ok(Vec::new());
         }
         let db = self.families.db;
-        let options = at_pace(self.pace, upto(to));
+        let options = with_io_mode(self.io_mode, upto(to));
         let mode = IteratorMode::From(from, Direction::Forward);
-        let limit = if self.pace == Pace::AtOnce { limit.min(AT_ONCE_ROWS + 1) } else { limit };
+        let limit = if self.io_mode == IoMode::NonBlocking { limit.min(MAX_NON_BLOCKING_ROWS + 1) } else { limit };
         let rows = collect(db, table, db.iterator_cf_opt(self.families.of(table), options, mode), limit)?;
         self.count(rows.len().max(1))?;
         Ok(rows)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         None
     }
 }
 
 /// Caches the handles of the column families, because RocksDB's binding looks them up by name in a map.
-pub(super) struct Families<'a> {
+pub(super) struct ColumnFamilyHandles<'a> {
     db: &'a DB,
     known: [Cell<Option<&'a ColumnFamily>>; Table::KNOWN.len()],
 }
 
-impl<'a> Families<'a> {
+impl<'a> ColumnFamilyHandles<'a> {
     pub(super) fn new(db: &'a DB) -> Self {
         Self { db, known: [const { Cell::new(None) }; Table::KNOWN.len()] }
     }

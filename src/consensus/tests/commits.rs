@@ -2,7 +2,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_node_proposes_and_every_node_reads_it_at_once() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     for round in 0..20 {
         let value = round.to_string();
         set(cluster.node(round % 3 + 1), "a", &value).await.unwrap();
@@ -14,7 +14,7 @@ async fn any_node_proposes_and_every_node_reads_it_at_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_writers_share_syncs() {
-    let tuning = Tuning { sync_delay: Some(Duration::from_millis(10)), ..Tuning::default() };
+    let tuning = ConsensusTuning { sync_delay: Some(Duration::from_millis(10)), ..ConsensusTuning::default() };
     let cluster = Cluster::started(3, tuning).await;
     let leader = cluster.node(cluster.leader().await).clone();
     for written_at in [leader.clone(), cluster.node(cluster.follower().await).clone()] {
@@ -40,11 +40,11 @@ async fn concurrent_writers_share_syncs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_writer_waits_for_two_syncs_in_parallel() {
     let delay = Duration::from_millis(100);
-    let tuning = Tuning {
+    let tuning = ConsensusTuning {
         sync_delay: Some(delay),
         election_min: Duration::from_millis(1500),
         election_max: Duration::from_millis(2500),
-        ..Tuning::default()
+        ..ConsensusTuning::default()
     };
     let cluster = Cluster::started(3, tuning).await;
     let leader = cluster.node(cluster.leader().await);
@@ -60,8 +60,8 @@ async fn a_lone_writer_waits_for_two_syncs_in_parallel() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_too_large_is_refused_before_the_log() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+async fn oversized_proposal_is_refused_before_the_log() {
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     for node in cluster.running() {
         let before = node.status().last_log_index;
         let error = set(node, "a", &"x".repeat(1 << 20)).await.unwrap_err();
@@ -75,7 +75,7 @@ async fn what_is_too_large_is_refused_before_the_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_while_applying_stops_the_node_with_a_message() {
-    let mut cluster = Cluster::started(1, Tuning::default()).await;
+    let mut cluster = Cluster::started(1, ConsensusTuning::default()).await;
     let node = cluster.node(1).clone();
     let error = node.propose_bytes("fault".into(), false).await.unwrap_err();
     assert!(matches!(error, ProposeError::OutcomeUnknown(_)), "{error}");
@@ -93,8 +93,8 @@ async fn a_fault_while_applying_stops_the_node_with_a_message() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_ask_one_another() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+async fn nodes_send_requests_to_each_other() {
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let node = cluster.node(follower);
     assert_eq!(node.ask_leader("hi".into()).await.unwrap(), format!("{follower}hi"));
@@ -107,7 +107,7 @@ async fn nodes_ask_one_another() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_applies_what_is_committed_before_it_refuses_a_proposal() {
-    let cluster = Cluster::started(1, Tuning::default()).await;
+    let cluster = Cluster::started(1, ConsensusTuning::default()).await;
     let node = cluster.node(cluster.leader().await);
     assert!(matches!(set(node, "needs_rise", "").await, Err(ProposeError::Refused(_))));
     let (rise, dependent) = tokio::join!(set(node, "slow_rise", ""), async {

@@ -5,8 +5,13 @@ use std::path::Path;
 use super::*;
 use crate::files;
 
-fn tuning() -> Tuning {
-    Tuning { snapshot_after: 200, keep_log: KeepLog::NOTHING, snapshot_chunk_bytes: 1000, ..Tuning::default() }
+fn tuning() -> ConsensusTuning {
+    ConsensusTuning {
+        snapshot_after: 200,
+        keep_log: LogRetention::NOTHING,
+        snapshot_chunk_bytes: 1000,
+        ..ConsensusTuning::default()
+    }
 }
 
 pub(super) fn copy(from: &Path, to: &Path) {
@@ -23,11 +28,11 @@ pub(super) fn copy(from: &Path, to: &Path) {
 }
 
 /// A stopped cluster, the id of a node that lacks entries which the leader has purged, and the id of the leader.
-async fn one_far_behind() -> (Cluster, u64, u64) {
+async fn cluster_with_lagging_node() -> (Cluster, u64, u64) {
     let mut cluster = Cluster::started(3, tuning()).await;
     set(cluster.node(1), "before", "1").await.unwrap();
-    let (away, leader) = (cluster.follower().await, cluster.leader().await);
-    cluster.kill(away);
+    let (lagging, leader) = (cluster.follower().await, cluster.leader().await);
+    cluster.kill(lagging);
     for round in 0..700 {
         set(cluster.node(leader), &format!("k{}", round % 300), &round.to_string()).await.unwrap();
     }
@@ -36,53 +41,53 @@ async fn one_far_behind() -> (Cluster, u64, u64) {
         cluster.kill(id);
         // A killed node releases its files a moment later.
         let data = cluster.data_dir(id);
-        until(|| crate::formation::DataDir::take(&data).ok()).await;
+        until(|| crate::formation::NodeDataDir::acquire(&data).ok()).await;
     }
-    (cluster, away, leader)
+    (cluster, lagging, leader)
 }
 
-async fn comes_back_whole(mut cluster: Cluster, away: u64) {
+async fn assert_recovers(mut cluster: Cluster, lagging: u64) {
     for id in 1..=3 {
         cluster.start(id).await;
     }
     cluster.leader().await;
-    assert_eq!(get(cluster.node(away), "k299").await.as_deref(), Some("599"));
-    assert_eq!(get(cluster.node(away), "k99").await.as_deref(), Some("699"));
-    assert_eq!(get(cluster.node(away), "before").await.as_deref(), Some("1"));
-    set(cluster.node(away), "after", "1").await.unwrap();
+    assert_eq!(get(cluster.node(lagging), "k299").await.as_deref(), Some("599"));
+    assert_eq!(get(cluster.node(lagging), "k99").await.as_deref(), Some("699"));
+    assert_eq!(get(cluster.node(lagging), "before").await.as_deref(), Some("1"));
+    set(cluster.node(lagging), "after", "1").await.unwrap();
     for id in 1..=3 {
         let data = cluster.data_dir(id);
         let names = |name: &str| files::list_names(&data.join(name)).unwrap();
         until(|| (names("snapshots").len() == 1 && names("state").len() == 2).then_some(())).await;
     }
     // Restart once more: the node's log now continues from the snapshot.
-    cluster.kill(away);
-    cluster.start(away).await;
+    cluster.kill(lagging);
+    cluster.start(lagging).await;
     cluster.leader().await;
-    assert_eq!(get(cluster.node(away), "after").await.as_deref(), Some("1"));
+    assert_eq!(get(cluster.node(lagging), "after").await.as_deref(), Some("1"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_the_state_was_replaced_and_before_the_snapshot_was_kept() {
-    let (cluster, away, leader) = one_far_behind().await;
+async fn recovers_from_crash_between_replacing_state_and_saving_snapshot() {
+    let (cluster, lagging, leader) = cluster_with_lagging_node().await;
     // The state is far ahead of the log and of the last snapshot.
-    copy(&cluster.data_dir(leader).join("state"), &cluster.data_dir(away).join("state"));
-    comes_back_whole(cluster, away).await;
+    copy(&cluster.data_dir(leader).join("state"), &cluster.data_dir(lagging).join("state"));
+    assert_recovers(cluster, lagging).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_the_snapshot_was_kept_and_before_the_log_was_purged() {
-    let (cluster, away, leader) = one_far_behind().await;
+async fn recovers_from_crash_between_saving_snapshot_and_purging_log() {
+    let (cluster, lagging, leader) = cluster_with_lagging_node().await;
     for part in ["state", "snapshots"] {
-        copy(&cluster.data_dir(leader).join(part), &cluster.data_dir(away).join(part));
+        copy(&cluster.data_dir(leader).join(part), &cluster.data_dir(lagging).join(part));
     }
-    comes_back_whole(cluster, away).await;
+    assert_recovers(cluster, lagging).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_the_next_state_half_built_and_snapshots_half_made_and_half_received() {
-    let (cluster, away, leader) = one_far_behind().await;
-    let (from, to) = (cluster.data_dir(leader), cluster.data_dir(away));
+async fn recovers_from_partial_states_and_snapshots() {
+    let (cluster, lagging, leader) = cluster_with_lagging_node().await;
+    let (from, to) = (cluster.data_dir(leader), cluster.data_dir(lagging));
     copy(&from.join("state"), &to.join("rest"));
     let generation = std::fs::read_to_string(from.join("state/current")).unwrap();
     // The next generation, built and not pointed to, and a pointer that was being written.
@@ -95,5 +100,5 @@ async fn with_the_next_state_half_built_and_snapshots_half_made_and_half_receive
     copy(&to.join("state/2"), &to.join("snapshots/new-1/db"));
     copy(&to.join("state/2"), &to.join("snapshots/incoming/db"));
     std::fs::write(to.join("snapshots/incoming/offer.new"), "half").unwrap();
-    comes_back_whole(cluster, away).await;
+    assert_recovers(cluster, lagging).await;
 }

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all() {
-    let mut cluster = Cluster::started(3, Tuning::default()).await;
+    let mut cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let mut acknowledged = BTreeMap::new();
     for round in 0..3 {
         let leader = cluster.leader().await;
@@ -46,7 +46,9 @@ async fn acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all() {
         let expected = acknowledged.clone();
         let missing = node
             .read(move |store| {
-                let lacks = |(key, value): (&String, &String)| Ok(u32::from(look(store, key)?.as_ref() != Some(value)));
+                let lacks = |(key, value): (&String, &String)| {
+                    Ok(u32::from(read_register(store, key)?.as_ref() != Some(value)))
+                };
                 expected.iter().map(lacks).sum::<Result<u32, Fault>>()
             })
             .await
@@ -57,7 +59,7 @@ async fn acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_is_handed_over_at_shutdown_without_an_outage() {
-    let mut cluster = Cluster::started(3, Tuning::default()).await;
+    let mut cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let leader = cluster.leader().await;
     let follower = cluster.follower().await;
     let old = cluster.node(leader).clone();
@@ -76,8 +78,8 @@ async fn leadership_is_handed_over_at_shutdown_without_an_outage() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cluster_time_goes_on_across_leaders() {
-    let mut cluster = Cluster::started(3, Tuning::default()).await;
+async fn cluster_time_is_monotonic_across_leaders() {
+    let mut cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let mut last = 0;
     for _ in 0..3 {
         let leader = cluster.leader().await;
@@ -90,7 +92,7 @@ async fn cluster_time_goes_on_across_leaders() {
         set(cluster.node(leader), "a", "2").await.unwrap();
         last = cluster
             .node(leader)
-            .read_local(|store| super::super::machine::Machine::cluster_time(&Registers, store))
+            .read_local(|store| super::super::machine::ReplicatedMachine::cluster_time(&Registers, store))
             .await
             .unwrap()
             .0;
@@ -103,7 +105,7 @@ async fn cluster_time_goes_on_across_leaders() {
 /// A jump would end the locks that the leader in between has granted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_returns_does_not_jump_to_a_time_that_it_never_committed() {
-    let cluster = Cluster::started(2, Tuning::default()).await;
+    let cluster = Cluster::started(2, ConsensusTuning::default()).await;
     let first = cluster.leader().await;
     let node = cluster.node(first);
     set(node, "a", "1").await.unwrap();
@@ -120,7 +122,7 @@ async fn a_leader_that_returns_does_not_jump_to_a_time_that_it_never_committed()
 /// While nothing changes, a follower applies no entry from which it could learn the time.
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_know_the_time_while_nobody_writes() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let leader = cluster.leader().await;
     set(cluster.node(leader), "a", "1").await.unwrap();
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -136,12 +138,12 @@ async fn followers_know_the_time_while_nobody_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proposal_that_must_not_be_repeated_says_that_its_outcome_is_unknown() {
-    let tuning = Tuning {
+async fn non_retryable_proposal_reports_unknown_outcome() {
+    let tuning = ConsensusTuning {
         sync_delay: Some(Duration::from_millis(150)),
         election_min: Duration::from_millis(1000),
         election_max: Duration::from_millis(1500),
-        ..Tuning::default()
+        ..ConsensusTuning::default()
     };
     let mut cluster = Cluster::started(3, tuning).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
@@ -156,7 +158,7 @@ async fn a_proposal_that_must_not_be_repeated_says_that_its_outcome_is_unknown()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_is_replaced_soon() {
-    let mut cluster = Cluster::started(3, Tuning::default()).await;
+    let mut cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let mut outages = Vec::new();
     for round in 0..5 {
         let (leader, follower) = (cluster.leader().await, cluster.follower().await);
@@ -174,9 +176,9 @@ async fn a_killed_leader_is_replaced_soon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_without_a_majority_says_so_long_before_the_deadlines() {
+async fn leader_without_quorum_fails_fast() {
     let long = Duration::from_secs(600);
-    let tuning = Tuning { propose_deadline: long, read_deadline: long, ..Tuning::default() };
+    let tuning = ConsensusTuning { propose_deadline: long, read_deadline: long, ..ConsensusTuning::default() };
     let mut cluster = Cluster::started(3, tuning).await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader).clone();
@@ -192,7 +194,7 @@ async fn a_leader_without_a_majority_says_so_long_before_the_deadlines() {
     let refused = node.propose_bytes("a=3".into(), true).await;
     assert!(matches!(refused, Err(ProposeError::NoLeader(_))), "{refused:?}");
     assert_eq!(node.status().last_log_index, index, "what is refused is not in the log");
-    let read = node.read(|store| look(store, "a")).await;
+    let read = node.read(|store| read_register(store, "a")).await;
     assert!(matches!(read, Err(ReadError::NoLeader(_))), "{read:?}");
     let status = node.status();
     assert_eq!((status.leader, status.ready), (None, false));
@@ -208,9 +210,9 @@ async fn a_leader_without_a_majority_says_so_long_before_the_deadlines() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_without_a_leader_says_so_long_before_the_deadlines() {
+async fn follower_without_leader_fails_fast() {
     let long = Duration::from_secs(600);
-    let tuning = Tuning { propose_deadline: long, read_deadline: long, ..Tuning::default() };
+    let tuning = ConsensusTuning { propose_deadline: long, read_deadline: long, ..ConsensusTuning::default() };
     let mut cluster = Cluster::started(3, tuning).await;
     let alone = cluster.follower().await;
     let node = cluster.node(alone).clone();
@@ -221,7 +223,7 @@ async fn a_follower_without_a_leader_says_so_long_before_the_deadlines() {
     assert!(matches!(proposed, Err(ProposeError::NoLeader(_) | ProposeError::OutcomeUnknown(_))), "{proposed:?}");
     let refused = node.propose_bytes("a=1".into(), true).await;
     assert!(matches!(refused, Err(ProposeError::NoLeader(_))), "{refused:?}");
-    let read = node.read(|store| look(store, "a")).await;
+    let read = node.read(|store| read_register(store, "a")).await;
     assert!(matches!(read, Err(ReadError::NoLeader(_))), "{read:?}");
     assert!(!node.status().ready);
 }

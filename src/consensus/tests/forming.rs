@@ -1,13 +1,13 @@
 use super::super::formation;
 use super::*;
-use crate::transport::client::HttpPeers;
-use crate::transport::{Call, CallError, KnownCluster, Peers, Target, encode};
+use crate::transport::client::HttpPeerTransport;
+use crate::transport::{PeerCallError, PeerCallKind, PeerTarget, PeerTransport, SharedClusterId, encode};
 use ringmaster_domain::{ClusterId, ServerUuid};
-use ringmaster_trust::Members;
+use ringmaster_trust::MemberClients;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_forms_a_cluster_alone_and_keeps_it() {
-    let mut cluster = Cluster::started(1, Tuning::default()).await;
+    let mut cluster = Cluster::started(1, ConsensusTuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     let id = cluster.node(1).status().cluster_id.unwrap();
     assert_eq!(get(cluster.node(1), "cluster").await.unwrap(), id.to_string(), "it was set up under its id");
@@ -20,7 +20,7 @@ async fn one_node_forms_a_cluster_alone_and_keeps_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_members_wait_for_one_another_in_any_order() {
-    let mut cluster = Cluster::of(3, Tuning::default());
+    let mut cluster = Cluster::of(3, ConsensusTuning::default());
     for id in [3, 1] {
         cluster.start(id).await;
         let status = until_status(cluster.node(id), |status| status.waiting_for.is_some()).await;
@@ -48,8 +48,8 @@ async fn the_first_members_wait_for_one_another_in_any_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_first_member_that_crashed_after_writing_the_id_goes_on_with_it() {
-    let mut cluster = Cluster::of(3, Tuning::default());
+async fn initial_member_reuses_the_cluster_id_after_a_crash() {
+    let mut cluster = Cluster::of(3, ConsensusTuning::default());
     let id = "000102030405060708090a0b0c0d0e0f";
     let members: Vec<_> =
         cluster.members.iter().map(|m| serde_json::json!({"id": m.id.0, "url": m.url, "peer": m.peer})).collect();
@@ -59,7 +59,7 @@ async fn a_first_member_that_crashed_after_writing_the_id_goes_on_with_it() {
     });
     cluster.start(1).await;
     cluster.kill(1);
-    until(|| formation::DataDir::take(&cluster.data_dir(1)).ok()).await;
+    until(|| formation::NodeDataDir::acquire(&cluster.data_dir(1)).ok()).await;
     std::fs::write(cluster.data_dir(1).join("node.json"), identity.to_string()).unwrap();
     for node in [2, 1, 3] {
         cluster.start(node).await;
@@ -72,26 +72,26 @@ async fn a_first_member_that_crashed_after_writing_the_id_goes_on_with_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lost_its_disk_does_not_come_back_under_its_id() {
-    let mut cluster = Cluster::started(3, Tuning::default()).await;
+    let mut cluster = Cluster::started(3, ConsensusTuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     for lost in 1..=3 {
         // This holds for every node, including the one that formed the cluster. The other two remain a quorum.
-        let kept = cluster.dir.path().join("kept");
+        let saved = cluster.dir.path().join("kept");
         cluster.kill(lost);
-        until(|| formation::DataDir::take(&cluster.data_dir(lost)).ok()).await;
-        std::fs::rename(cluster.data_dir(lost), &kept).unwrap();
+        until(|| formation::NodeDataDir::acquire(&cluster.data_dir(lost)).ok()).await;
+        std::fs::rename(cluster.data_dir(lost), &saved).unwrap();
         cluster.start(lost).await;
         let mut stopped = cluster.node(lost).stopped();
-        let message = tokio::time::timeout(PATIENCE, stopped.wait_for(Option::is_some)).await.unwrap();
+        let message = tokio::time::timeout(TIMEOUT, stopped.wait_for(Option::is_some)).await.unwrap();
         let message = message.unwrap().clone().unwrap();
         assert!(message.contains(&format!("the disk of node {lost} is empty")), "{message}");
         assert!(message.contains("under a new id"), "{message}");
         assert_eq!(cluster.node(lost).status().cluster_id, None);
         drop(stopped);
         cluster.kill(lost);
-        until(|| formation::DataDir::take(&cluster.data_dir(lost)).ok()).await;
+        until(|| formation::NodeDataDir::acquire(&cluster.data_dir(lost)).ok()).await;
         std::fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
-        std::fs::rename(&kept, cluster.data_dir(lost)).unwrap();
+        std::fs::rename(&saved, cluster.data_dir(lost)).unwrap();
         cluster.start(lost).await;
         cluster.leader().await;
         assert_eq!(get(cluster.node(lost), "a").await.as_deref(), Some("1"));
@@ -100,13 +100,13 @@ async fn a_node_that_lost_its_disk_does_not_come_back_under_its_id() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_of_another_node_role_cluster_or_process_is_refused() {
-    let mut cluster = Cluster::started(1, Tuning::default()).await;
+    let mut cluster = Cluster::started(1, ConsensusTuning::default()).await;
     cluster.kill(1);
     let mut first = cluster.options(1).await;
     let dir = first.data_dir.clone();
-    until(|| formation::DataDir::take(&dir).ok()).await;
+    until(|| formation::NodeDataDir::acquire(&dir).ok()).await;
 
-    let lock = formation::DataDir::take(&dir).unwrap();
+    let lock = formation::NodeDataDir::acquire(&dir).unwrap();
     let text = cluster.try_start(first).await.err().unwrap().to_string();
     assert!(text.contains("in use by another process"), "{text}");
     drop(lock);
@@ -144,8 +144,8 @@ async fn a_directory_of_another_node_role_cluster_or_process_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn different_lists_of_members_and_different_secrets_are_named() {
-    let mut cluster = Cluster::of(3, Tuning::default());
+async fn reports_mismatched_member_lists_and_secrets() {
+    let mut cluster = Cluster::of(3, ConsensusTuning::default());
     cluster.start(1).await;
     let mut options = cluster.options(2).await;
     options.members.truncate(2);
@@ -163,11 +163,11 @@ async fn different_lists_of_members_and_different_secrets_are_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_with_another_secret_cluster_or_receiver_are_refused() {
-    let cluster = Cluster::started(1, Tuning::default()).await;
+    let cluster = Cluster::started(1, ConsensusTuning::default()).await;
     let url = format!("{}/peer/1/calls", cluster.members[0].peer);
-    let client = |node| Members::new(super::credentials(7, node), |client| client);
+    let client = |node| MemberClients::new(super::credentials(7, node), |client| client);
     let of_cluster = async |node, url: &str, headers: [(&str, &str); 4]| {
-        let client = client(node).member(Identity::Directory(NodeId(1))).unwrap();
+        let client = client(node).member(MemberIdentity::Directory(NodeId(1))).unwrap();
         let request = headers.iter().fold(client.post(url), |request, (name, value)| request.header(*name, *value));
         request.send().await.unwrap().status().as_u16()
     };
@@ -187,13 +187,13 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused() {
     assert_eq!(post("3", ("2", "1"), &id, &url).await, 505);
     assert_eq!(post("1", ("3", "1"), &id, &url).await, 403, "its certificate is that of node 2");
     assert_eq!(post("1", ("2", "3"), &id, &url).await, 421);
-    let named = KnownCluster::default();
-    let peers = HttpPeers::new(NodeId(2), &super::credentials(7, 2), named.clone());
-    let target = Target { id: NodeId(1), address: cluster.members[0].peer.clone() };
+    let named = SharedClusterId::default();
+    let peers = HttpPeerTransport::new(NodeId(2), &super::credentials(7, 2), named.clone());
+    let target = PeerTarget { id: NodeId(1), address: cluster.members[0].peer.clone() };
     for (theirs, is_refused) in [(Some(ClusterId(5)), true), (ClusterId::parse(&id), false), (None, true)] {
         named.set(theirs, ringmaster_types::Generation::ORIGINAL);
-        match peers.call(&target, Call::Status, encode(&()), Duration::from_secs(30)).await {
-            Err(CallError::Refused(why)) => assert!(is_refused && why.contains("belongs to cluster"), "{why}"),
+        match peers.call(&target, PeerCallKind::Status, encode(&()), Duration::from_secs(30)).await {
+            Err(PeerCallError::Refused(why)) => assert!(is_refused && why.contains("belongs to cluster"), "{why}"),
             other => assert!(!is_refused && other.is_ok(), "{other:?}"),
         }
     }
@@ -202,18 +202,22 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused() {
     // Callers with no certificate, or with one of another cluster or role.
     let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([7; 32])).unwrap();
     let clock = SharedClock::system();
-    let call = async |credentials: Credentials| {
-        let client = Members::new(credentials, |client| client).member(Identity::Directory(NodeId(1))).unwrap();
+    let call = async |credentials: MemberCredentials| {
+        let client =
+            MemberClients::new(credentials, |client| client).member(MemberIdentity::Directory(NodeId(1))).unwrap();
         let sent = client.post(&url).header("ringmaster-from", "2").header("ringmaster-to", "1").send().await;
         sent.map(|answer| answer.status().as_u16())
     };
-    assert_eq!(call(Credentials::new(authority.public(), clock.clone())).await.unwrap(), 403);
-    for other in [Identity::FileServer(ServerUuid(2)), Identity::LockService, Identity::Operator] {
-        assert_eq!(call(Credentials::issued(&authority, other, &clock).unwrap()).await.unwrap(), 403, "{other}");
+    assert_eq!(call(MemberCredentials::new(authority.public(), clock.clone())).await.unwrap(), 403);
+    for other in [MemberIdentity::FileServer(ServerUuid(2)), MemberIdentity::LockService, MemberIdentity::Operator] {
+        assert_eq!(call(MemberCredentials::issued(&authority, other, &clock).unwrap()).await.unwrap(), 403, "{other}");
     }
     call(super::credentials(8, 2)).await.expect_err("of another cluster");
     // The client also verifies that the responding node is the expected one.
-    let client = client(2).member(Identity::Directory(NodeId(3))).unwrap();
+    let client = client(2).member(MemberIdentity::Directory(NodeId(3))).unwrap();
     let error = client.post(&url).send().await.expect_err("node 1 is at the address of node 3");
-    assert!(ringmaster_trust::why(&error).contains("belongs to directory node 1 of this cluster"), "{error:?}");
+    assert!(
+        ringmaster_trust::describe_http_error(&error).contains("belongs to directory node 1 of this cluster"),
+        "{error:?}"
+    );
 }

@@ -2,9 +2,9 @@ use super::*;
 
 /// A proposal that frees no space is refused before it enters the log.
 #[tokio::test(flavor = "multi_thread")]
-async fn with_a_full_disk_only_what_frees_room_is_proposed() {
+async fn full_disk_admits_only_proposals_that_free_space() {
     // More than any disk has.
-    let tuning = Tuning { disk_reserve: Some(u64::MAX), ..Tuning::default() };
+    let tuning = ConsensusTuning { disk_reserve: Some(u64::MAX), ..ConsensusTuning::default() };
     let mut cluster = Cluster::of(1, tuning);
     cluster.start(1).await;
     cluster.leader().await;

@@ -1,9 +1,9 @@
-use super::super::{MembershipChange, MembershipError, MembershipProgress, Role, Stage};
+use super::super::{MembershipChange, MembershipError, MembershipProgress, MembershipStage, RaftRole};
 use super::*;
 
 impl Cluster {
     /// Starts `first` members that form a cluster, and `spares` nodes that wait to be added.
-    async fn with_waiting(first: u64, spares: u64, tuning: Tuning) -> Self {
+    async fn with_waiting(first: u64, spares: u64, tuning: ConsensusTuning) -> Self {
         let mut cluster = Self::with_spares(first, spares, tuning);
         for id in 1..=first + spares {
             cluster.start(id).await;
@@ -22,8 +22,11 @@ impl Cluster {
 }
 
 /// Repeats a change until it is done.
-async fn carry_out(node: &Handle, change: &MembershipChange) -> Result<MembershipProgress, MembershipError> {
-    let deadline = Instant::now() + PATIENCE;
+async fn complete_change(
+    node: &ConsensusHandle,
+    change: &MembershipChange,
+) -> Result<MembershipProgress, MembershipError> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let progress = node.change(change.clone()).await?;
         if progress.is_done() {
@@ -34,26 +37,26 @@ async fn carry_out(node: &Handle, change: &MembershipChange) -> Result<Membershi
     }
 }
 
-async fn refusal(node: &Handle, change: &MembershipChange) -> String {
-    match carry_out(node, change).await {
+async fn refusal(node: &ConsensusHandle, change: &MembershipChange) -> String {
+    match complete_change(node, change).await {
         Err(MembershipError::Refused(text)) => text,
         other => panic!("{change}: {other:?}"),
     }
 }
 
-async fn farewell(node: &Handle) -> String {
+async fn stop_message(node: &ConsensusHandle) -> String {
     let mut stopped = node.stopped();
-    let message = tokio::time::timeout(PATIENCE, stopped.wait_for(Option::is_some)).await.unwrap();
+    let message = tokio::time::timeout(TIMEOUT, stopped.wait_for(Option::is_some)).await.unwrap();
     message.unwrap().clone().unwrap()
 }
 
-fn voters(node: &Handle) -> Vec<u64> {
+fn voters(node: &ConsensusHandle) -> Vec<u64> {
     node.status().members.iter().filter(|member| member.voter).map(|member| member.id.0).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_becomes_three_and_one_again() {
-    let mut cluster = Cluster::with_waiting(1, 2, Tuning::default()).await;
+    let mut cluster = Cluster::with_waiting(1, 2, ConsensusTuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     for id in [2, 3] {
         assert!(cluster.node(id).status().waiting_for.unwrap().contains("cluster add"));
@@ -61,10 +64,13 @@ async fn one_node_becomes_three_and_one_again() {
         let through = cluster.node(id - 1).clone();
         let change = cluster.add(id);
         for _ in 0..2 {
-            assert_eq!(carry_out(&through, &change).await.unwrap(), MembershipProgress::at(id, Stage::Voter));
+            assert_eq!(
+                complete_change(&through, &change).await.unwrap(),
+                MembershipProgress::at(id, MembershipStage::Voter)
+            );
         }
         assert_eq!(get(cluster.node(id), "a").await.as_deref(), Some("1"));
-        let status = until_status(cluster.node(id), |status| status.role == Role::Follower && status.ready).await;
+        let status = until_status(cluster.node(id), |status| status.role == RaftRole::Follower && status.ready).await;
         assert_eq!(status.members.len() as u64, id);
     }
     assert_eq!(voters(cluster.node(1)), [1, 2, 3]);
@@ -78,7 +84,7 @@ async fn one_node_becomes_three_and_one_again() {
     }
     // Remove the node that formed the cluster. It is probably the leader, and then transfers leadership first.
     let removed = loop {
-        match carry_out(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
+        match complete_change(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
             // The new leader has not had contact with the other node yet.
             Err(MembershipError::Refused(text)) if text.contains("not a quorum") => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -86,12 +92,12 @@ async fn one_node_becomes_three_and_one_again() {
             done => break done.unwrap(),
         }
     };
-    assert_eq!(removed.stage, Stage::Removed);
-    assert!(farewell(cluster.node(1)).await.starts_with("this node was removed from the cluster"));
+    assert_eq!(removed.stage, MembershipStage::Removed);
+    assert!(stop_message(cluster.node(1)).await.starts_with("this node was removed from the cluster"));
     cluster.kill(1);
     assert_eq!(voters(cluster.node(2)), [2, 3]);
     let removed = loop {
-        match carry_out(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
+        match complete_change(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
             // The new leader has not had contact with the other node yet.
             Err(MembershipError::Refused(text)) if text.contains("not a quorum") => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -99,9 +105,9 @@ async fn one_node_becomes_three_and_one_again() {
             done => break done.unwrap(),
         }
     };
-    assert_eq!(removed.stage, Stage::Removed);
-    carry_out(cluster.node(3), &MembershipChange::remove(NodeId(2), false)).await.unwrap();
-    farewell(cluster.node(2)).await;
+    assert_eq!(removed.stage, MembershipStage::Removed);
+    complete_change(cluster.node(3), &MembershipChange::remove(NodeId(2), false)).await.unwrap();
+    stop_message(cluster.node(2)).await;
     cluster.kill(2);
     until(|| (voters(cluster.node(3)) == [3]).then_some(())).await;
     set(cluster.node(3), "b", "1").await.unwrap();
@@ -110,35 +116,36 @@ async fn one_node_becomes_three_and_one_again() {
     // Neither removed node can return, and each reports why.
     for id in [1, 2] {
         let options = cluster.options(id).await;
-        until(|| super::super::formation::DataDir::take(&options.data_dir).ok()).await;
+        until(|| super::super::formation::NodeDataDir::acquire(&options.data_dir).ok()).await;
         let text = format!("{:#}", cluster.try_start(options).await.err().unwrap());
         assert!(text.contains("this node was removed from the cluster"), "{text}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_when_it_was_removed_hears_of_it() {
-    let mut cluster = Cluster::with_waiting(3, 2, Tuning::default()).await;
+async fn node_removed_while_down_learns_of_its_removal() {
+    let mut cluster = Cluster::with_waiting(3, 2, ConsensusTuning::default()).await;
     let away = cluster.follower_of_members().await;
     cluster.kill(away);
     let through = cluster.leader_of_members().unwrap();
     let through = cluster.node(through).clone();
-    carry_out(&through, &MembershipChange::remove(NodeId(away), false)).await.unwrap();
+    complete_change(&through, &MembershipChange::remove(NodeId(away), false)).await.unwrap();
     cluster.start(away).await;
-    assert!(farewell(cluster.node(away)).await.contains(&format!("retired node id {away}")));
+    assert!(stop_message(cluster.node(away)).await.contains(&format!("retired node id {away}")));
     cluster.kill(away);
     until(|| std::fs::remove_dir_all(cluster.data_dir(away)).ok()).await;
 
     // The removed id cannot be used again in any way, even with an empty disk.
     cluster.start(away).await;
-    let text = farewell(cluster.node(away)).await;
+    let text = stop_message(cluster.node(away)).await;
     assert!(text.contains("already used this id"), "{text}");
     cluster.kill(away);
     let text =
-        refusal(&through, &MembershipChange::add(&Member { id: NodeId(away), ..cluster.members[3].clone() })).await;
+        refusal(&through, &MembershipChange::add(&ClusterMember { id: NodeId(away), ..cluster.members[3].clone() }))
+            .await;
     assert!(text.contains("was used before") && text.contains("such as 4"), "{text}");
     // The machine can join under a new id.
-    carry_out(&through, &cluster.add(4)).await.unwrap();
+    complete_change(&through, &cluster.add(4)).await.unwrap();
     assert_eq!(voters(&through).len(), 3);
     set(cluster.node(4), "a", "1").await.unwrap();
 }
@@ -146,19 +153,19 @@ async fn a_node_that_was_away_when_it_was_removed_hears_of_it() {
 impl Cluster {
     async fn follower_of_members(&self) -> u64 {
         let leader = until(|| self.leader_of_members()).await;
-        (1..=self.first).find(|id| *id != leader).unwrap()
+        (1..=self.initial_members).find(|id| *id != leader).unwrap()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_follows_a_leader_that_joined_while_it_was_away() {
-    let mut cluster = Cluster::with_waiting(3, 1, Tuning::default()).await;
+    let mut cluster = Cluster::with_waiting(3, 1, ConsensusTuning::default()).await;
     let leader = cluster.leader_of_members().unwrap();
     let away = leader % 3 + 1;
     until_status(cluster.node(away), |status| status.ready).await;
     cluster.kill(away);
-    carry_out(cluster.node(leader), &cluster.add(4)).await.unwrap();
-    carry_out(cluster.node(leader), &MembershipChange::Transfer { to: Some(4) }).await.unwrap();
+    complete_change(cluster.node(leader), &cluster.add(4)).await.unwrap();
+    complete_change(cluster.node(leader), &MembershipChange::Transfer { to: Some(4) }).await.unwrap();
     cluster.start(away).await;
     // The second write arrives after the node has learned the leader's address.
     for value in ["1", "2"] {
@@ -169,18 +176,19 @@ async fn a_node_follows_a_leader_that_joined_while_it_was_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_added_or_removed_is_refused_with_the_reason() {
-    let mut cluster = Cluster::with_waiting(3, 2, Tuning::default()).await;
+async fn invalid_membership_changes_are_refused_with_a_reason() {
+    let mut cluster = Cluster::with_waiting(3, 2, ConsensusTuning::default()).await;
     let leader = until(|| cluster.leader_of_members()).await;
     let node = cluster.node(leader).clone();
-    let member = |id: u64, at: &Member| Member { id: NodeId(id), ..at.clone() };
-    let nobody = Member { id: NodeId(9), url: "http://user.invalid/9".into(), peer: "https://127.0.0.1:9".into() };
+    let member = |id: u64, at: &ClusterMember| ClusterMember { id: NodeId(id), ..at.clone() };
+    let nobody =
+        ClusterMember { id: NodeId(9), url: "http://user.invalid/9".into(), peer: "https://127.0.0.1:9".into() };
     for (change, expected) in [
         (MembershipChange::add(&nobody), "does not respond"),
         (MembershipChange::add(&member(9, &cluster.members[3])), "belongs to directory node 4 of this cluster"),
         (MembershipChange::add(&member(9, &cluster.members[0])), "already uses that address"),
         (
-            MembershipChange::add(&Member { url: "http://other.invalid".into(), ..cluster.members[0].clone() }),
+            MembershipChange::add(&ClusterMember { url: "http://other.invalid".into(), ..cluster.members[0].clone() }),
             "already a member",
         ),
         (MembershipChange::remove(NodeId(9), false), "there is no node 9"),
@@ -192,14 +200,14 @@ async fn what_cannot_be_added_or_removed_is_refused_with_the_reason() {
     // A node with another secret, one with another cluster name, and one that is not waiting to join.
     cluster.kill(4);
     let mut options = cluster.options(4).await;
-    until(|| super::super::formation::DataDir::take(&options.data_dir).ok()).await;
+    until(|| super::super::formation::NodeDataDir::acquire(&options.data_dir).ok()).await;
     options.credentials = super::credentials(8, 4);
     let stranger = cluster.try_start(options).await.unwrap();
     let text = refusal(&node, &cluster.add(4)).await;
     assert!(text.contains("another cluster secret"), "{text}");
     drop(stranger);
     let mut options = cluster.options(4).await;
-    until(|| super::super::formation::DataDir::take(&options.data_dir).ok()).await;
+    until(|| super::super::formation::NodeDataDir::acquire(&options.data_dir).ok()).await;
     options.join = false;
     options.members = cluster.members[3..].to_vec();
     let own = cluster.try_start(options).await.unwrap();
@@ -220,8 +228,8 @@ async fn what_cannot_be_added_or_removed_is_refused_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_few_reachable_voters_are_not_left_behind() {
-    let mut cluster = Cluster::started(3, Tuning::default()).await;
+async fn removal_must_leave_a_reachable_quorum() {
+    let mut cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let third = 6 - leader - follower;
     let node = cluster.node(leader).clone();
@@ -235,22 +243,26 @@ async fn too_few_reachable_voters_are_not_left_behind() {
     let text = refusal(&node, &change).await;
     assert!(text.contains("--force") && text.contains("1 of the 2"), "{text}");
     // The dead node can be removed, and after that the other follower.
-    carry_out(&node, &MembershipChange::remove(NodeId(third), false)).await.unwrap();
-    carry_out(&node, &change).await.unwrap();
+    complete_change(&node, &MembershipChange::remove(NodeId(third), false)).await.unwrap();
+    complete_change(&node, &change).await.unwrap();
     set(&node, "a", "1").await.unwrap();
     assert_eq!(voters(&node), [leader]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_learner_catches_up_by_a_snapshot_before_it_votes() {
-    let tuning =
-        Tuning { snapshot_after: 300, keep_log: KeepLog::NOTHING, snapshot_chunk_bytes: 1000, ..Tuning::default() };
+    let tuning = ConsensusTuning {
+        snapshot_after: 300,
+        keep_log: LogRetention::NOTHING,
+        snapshot_chunk_bytes: 1000,
+        ..ConsensusTuning::default()
+    };
     let cluster = Cluster::with_waiting(1, 1, tuning).await;
     for round in 0..700 {
         set(cluster.node(1), &format!("k{}", round % 300), &"x".repeat(100)).await.unwrap();
     }
     until(|| (cluster.node(1).metrics().purged_index >= 300).then_some(())).await;
-    carry_out(cluster.node(1), &cluster.add(2)).await.unwrap();
+    complete_change(cluster.node(1), &cluster.add(2)).await.unwrap();
     assert!(get(cluster.node(2), "k299").await.is_some());
     assert!(cluster.node(2).metrics().commits < 450, "most of it came as a snapshot");
     let status = until_status(cluster.node(1), |status| {
@@ -263,12 +275,12 @@ async fn a_learner_catches_up_by_a_snapshot_before_it_votes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_goes_to_the_node_that_is_named() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     for to in [2, 3, 1, 1] {
         let through = cluster.node(2);
         let change = MembershipChange::Transfer { to: Some(to) };
         let progress = loop {
-            match carry_out(through, &change).await {
+            match complete_change(through, &change).await {
                 // A new leader has not had contact with the target yet.
                 Err(MembershipError::Refused(text))
                     if text.contains("does not respond") || text.contains("wait until it has caught up") =>
@@ -278,19 +290,19 @@ async fn leadership_goes_to_the_node_that_is_named() {
                 done => break done.unwrap(),
             }
         };
-        assert_eq!(progress, MembershipProgress::at(to, Stage::Leads));
+        assert_eq!(progress, MembershipProgress::at(to, MembershipStage::Leads));
         assert_eq!(cluster.leader().await, to);
     }
-    let progress = carry_out(cluster.node(2), &MembershipChange::Transfer { to: None }).await.unwrap();
-    assert_eq!(progress.stage, Stage::Leads);
+    let progress = complete_change(cluster.node(2), &MembershipChange::Transfer { to: None }).await.unwrap();
+    assert_eq!(progress.stage, MembershipStage::Leads);
     assert_ne!(progress.node, 1, "another one than the one that led");
     assert_eq!(cluster.leader().await, progress.node);
 }
 
 /// Measures the longest stall of a writer at each node while leadership rotates.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_planned_hand_over_is_hardly_noticed() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+async fn leadership_transfer_barely_delays_writers() {
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let stop = Arc::new(std::sync::atomic::AtomicBool::new(false));
     let writers: Vec<_> = (1..=3)
         .map(|id| {
@@ -311,7 +323,7 @@ async fn a_planned_hand_over_is_hardly_noticed() {
         .collect();
     for _ in 0..10 {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        carry_out(cluster.node(1), &MembershipChange::Transfer { to: None }).await.unwrap();
+        complete_change(cluster.node(1), &MembershipChange::Transfer { to: None }).await.unwrap();
     }
     stop.store(true, std::sync::atomic::Ordering::Relaxed);
     for writer in writers {
@@ -322,10 +334,10 @@ async fn a_planned_hand_over_is_hardly_noticed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removing_one_voter_writes_a_joint_and_a_final_membership() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let leader = cluster.node(cluster.leader().await);
     let before = set(leader, "a", "1").await.unwrap();
-    carry_out(leader, &MembershipChange::Remove { node: cluster.follower().await, force: true }).await.unwrap();
+    complete_change(leader, &MembershipChange::Remove { node: cluster.follower().await, force: true }).await.unwrap();
     let after = set(leader, "a", "2").await.unwrap();
     assert!(after - before > 2, "only one entry lies between entries {before} and {after}");
 }

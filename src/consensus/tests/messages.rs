@@ -10,13 +10,14 @@ use openraft::raft::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::super::acknowledged::Acknowledged;
-use super::super::formation::{Form, Hello};
-use super::super::snapshot::{Offer, Piece};
+use super::super::acknowledged::AckPosition;
+use super::super::formation::{FormRequest, HelloResponse};
+use super::super::snapshot::{SnapshotChunk, SnapshotOffer};
 use super::super::transport::messages::*;
 use super::super::transport::{decode, encode};
 use super::super::types::{
-    Blob, Entry, LeaderId, LogId, Membership, PeerNode, SnapshotMeta, StoredMembership, TypeConfig as C, Vote,
+    LeaderId, LogId, Membership, NodeAddresses, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig as C, Vote,
+    WireBytes,
 };
 use ringmaster_testkit::fuzz::try_bytes;
 
@@ -29,7 +30,7 @@ fn at(index: u64) -> LogId {
 
 /// A joint membership with a learner.
 fn membership() -> Membership {
-    let node = |id| (id, PeerNode { url: format!("u{id}"), peer: format!("p{id}") });
+    let node = |id| (id, NodeAddresses { url: format!("u{id}"), peer: format!("p{id}") });
     Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2])], BTreeMap::from([1_u64, 2, 3].map(node))).unwrap()
 }
 
@@ -59,10 +60,11 @@ where
 fn append_messages_keep_their_bytes() {
     let payloads = [
         EntryPayload::Blank,
-        EntryPayload::Normal(Blob::from(b"command".to_vec())),
+        EntryPayload::Normal(WireBytes::from(b"command".to_vec())),
         EntryPayload::Membership(membership()),
     ];
-    let entries = payloads.into_iter().zip(17..).map(|(payload, index)| Entry { log_id: at(index), payload }).collect();
+    let entries =
+        payloads.into_iter().zip(17..).map(|(payload, index)| RaftEntry { log_id: at(index), payload }).collect();
     let append =
         AppendEntriesRequest::<C> { vote: LEADER, prev_log_id: Some(at(16)), entries, leader_commit: Some(at(15)) };
     let heartbeat = AppendEntriesRequest { vote: LEADER, prev_log_id: None, entries: Vec::new(), leader_commit: None };
@@ -125,7 +127,7 @@ fn rejects_a_voter_without_an_address_and_a_conflict_before_the_first_entry() {
 }
 
 /// If `bytes` decode, checks that the message survives encoding and decoding unchanged.
-fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
+fn check_round_trip<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
     if let Ok(message) = decode::<T>(bytes) {
         let written = encode(&message);
         let again: T = decode(&written).expect("what was written can be read");
@@ -134,24 +136,25 @@ fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
 }
 
 #[test]
-fn calls_that_are_bent() {
-    let piece = Piece { snapshot: "17-3-2".into(), file: 1, offset: 9, data: Blob::from(vec![7; 40]), crc: 5 };
-    let mut valid = vec![encode(&piece), encode(&Acknowledged { term: 3, leader: 2, index: Some(17) })];
+fn fuzz_calls() {
+    let piece =
+        SnapshotChunk { snapshot: "17-3-2".into(), file: 1, offset: 9, data: WireBytes::from(vec![7; 40]), crc: 5 };
+    let mut valid = vec![encode(&piece), encode(&AckPosition { term: 3, leader: 2, index: Some(17) })];
     valid.extend(golden_messages().into_values().map(bytes::Bytes::from));
     try_bytes(&valid, |bytes| {
-        read::<WireAppendRequest>(bytes);
-        read::<WireAppendResponse>(bytes);
-        read::<WireVoteRequest>(bytes);
-        read::<WireVoteResponse>(bytes);
-        read::<WireTransferRequest>(bytes);
-        read::<WireTransferResponse>(bytes);
-        read::<WireSnapshotRequest>(bytes);
-        read::<WireSnapshotResponse>(bytes);
-        read::<Piece>(bytes);
-        read::<Offer>(bytes);
-        read::<WireRebuildRequest>(bytes);
-        read::<Acknowledged>(bytes);
-        read::<Hello>(bytes);
-        read::<Form>(bytes);
+        check_round_trip::<WireAppendRequest>(bytes);
+        check_round_trip::<WireAppendResponse>(bytes);
+        check_round_trip::<WireVoteRequest>(bytes);
+        check_round_trip::<WireVoteResponse>(bytes);
+        check_round_trip::<WireTransferRequest>(bytes);
+        check_round_trip::<WireTransferResponse>(bytes);
+        check_round_trip::<WireSnapshotRequest>(bytes);
+        check_round_trip::<WireSnapshotResponse>(bytes);
+        check_round_trip::<SnapshotChunk>(bytes);
+        check_round_trip::<SnapshotOffer>(bytes);
+        check_round_trip::<WireRebuildRequest>(bytes);
+        check_round_trip::<AckPosition>(bytes);
+        check_round_trip::<HelloResponse>(bytes);
+        check_round_trip::<FormRequest>(bytes);
     });
 }

@@ -25,15 +25,18 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::machine::tests::Registers;
-use super::{Handle, KeepLog, Member, Options, PeerService, ProposeError, ReadError, Status, Tuning};
+use super::{
+    ClusterMember, ConsensusHandle, ConsensusOptions, ConsensusStatus, ConsensusTuning, LogRetention, PeerService,
+    ProposeError, ReadError,
+};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{Fault, NodeId, ReadStore, Table};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
+use ringmaster_trust::{CertificateAuthority, MemberCredentials, MemberIdentity};
 
 /// Far longer than any step takes, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Responds with the caller's id, followed by the request.
 struct Echo;
@@ -54,33 +57,33 @@ impl PeerService for Echo {
 /// Nodes 1, 2, … in directories of their own. Dropping the cluster stops them.
 struct Cluster {
     dir: tempfile::TempDir,
-    members: Vec<Member>,
+    members: Vec<ClusterMember>,
     /// The number of nodes that form the cluster. The others wait to be added.
-    first: u64,
+    initial_members: u64,
     listeners: Vec<Option<TcpListener>>,
-    nodes: Vec<Option<Handle>>,
-    tuning: Tuning,
+    nodes: Vec<Option<ConsensusHandle>>,
+    tuning: ConsensusTuning,
 }
 
 /// Credentials for a node of the cluster whose secret is the byte `secret`, repeated.
-fn credentials(secret: u8, node: u64) -> Credentials {
+fn credentials(secret: u8, node: u64) -> MemberCredentials {
     let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap();
-    Credentials::issued(&authority, Identity::Directory(NodeId(node)), &SharedClock::system()).unwrap()
+    MemberCredentials::issued(&authority, MemberIdentity::Directory(NodeId(node)), &SharedClock::system()).unwrap()
 }
 
 impl Cluster {
     /// Binds the ports of `count` nodes without starting them.
-    fn of(count: u64, tuning: Tuning) -> Self {
+    fn of(count: u64, tuning: ConsensusTuning) -> Self {
         Self::with_spares(count, 0, tuning)
     }
 
-    fn with_spares(first: u64, spares: u64, tuning: Tuning) -> Self {
-        let count = first + spares;
+    fn with_spares(initial_members: u64, spares: u64, tuning: ConsensusTuning) -> Self {
+        let count = initial_members + spares;
         let listeners: Vec<TcpListener> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let members = listeners
             .iter()
             .zip(1..)
-            .map(|(listener, id)| Member {
+            .map(|(listener, id)| ClusterMember {
                 id: NodeId(id),
                 url: format!("http://user.invalid/{id}"),
                 peer: format!("https://{}", listener.local_addr().unwrap()),
@@ -88,10 +91,10 @@ impl Cluster {
             .collect();
         let nodes = (0..count).map(|_| None).collect();
         let listeners = listeners.into_iter().map(Some).collect();
-        Self { dir: tempfile::tempdir().unwrap(), members, first, listeners, nodes, tuning }
+        Self { dir: tempfile::tempdir().unwrap(), members, initial_members, listeners, nodes, tuning }
     }
 
-    async fn started(count: u64, tuning: Tuning) -> Self {
+    async fn started(count: u64, tuning: ConsensusTuning) -> Self {
         let mut cluster = Self::of(count, tuning);
         for id in 1..=count {
             cluster.start(id).await;
@@ -104,22 +107,22 @@ impl Cluster {
         self.dir.path().join(format!("node-{id}"))
     }
 
-    async fn options(&mut self, id: u64) -> Options {
+    async fn options(&mut self, id: u64) -> ConsensusOptions {
         let address = self.members[id as usize - 1].peer.trim_start_matches("https://").to_owned();
         let peer_listener = match self.listeners[id as usize - 1].take() {
             Some(listener) => listener,
             None => until(|| TcpListener::bind(&address).ok()).await,
         };
         let member = &self.members[id as usize - 1];
-        Options {
+        ConsensusOptions {
             node_id: member.id,
             data_dir: self.data_dir(id),
             peer_listener,
             url: member.url.clone(),
             peer_url: member.peer.clone(),
             cluster_name: "test".into(),
-            members: self.members[..self.first as usize].to_vec(),
-            join: id > self.first,
+            members: self.members[..self.initial_members as usize].to_vec(),
+            join: id > self.initial_members,
             credentials: credentials(7, id),
             others: None,
             policy: Policy::default(),
@@ -128,13 +131,13 @@ impl Cluster {
         }
     }
 
-    async fn try_start(&mut self, options: Options) -> anyhow::Result<Handle> {
+    async fn try_start(&mut self, options: ConsensusOptions) -> anyhow::Result<ConsensusHandle> {
         super::handle::start(options.into_setup()?, Arc::new(Echo), Arc::new(Registers)).await
     }
 
     /// Starts or restarts a node. Retries while the previous instance still holds the data directory.
     async fn start(&mut self, id: u64) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let options = self.options(id).await;
             match self.try_start(options).await {
@@ -159,15 +162,15 @@ impl Cluster {
     async fn lose_state(&mut self, id: u64) {
         let data = self.data_dir(id);
         // A killed node releases its files a moment later.
-        until(|| super::formation::DataDir::take(&data).ok()).await;
+        until(|| super::formation::NodeDataDir::acquire(&data).ok()).await;
         std::fs::remove_dir_all(data.join("state")).unwrap();
     }
 
-    fn node(&self, id: u64) -> &Handle {
+    fn node(&self, id: u64) -> &ConsensusHandle {
         self.nodes[id as usize - 1].as_ref().expect("it runs")
     }
 
-    fn running(&self) -> impl Iterator<Item = &Handle> {
+    fn running(&self) -> impl Iterator<Item = &ConsensusHandle> {
         self.nodes.iter().flatten()
     }
 
@@ -190,7 +193,7 @@ impl Cluster {
 }
 
 async fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(value) = condition() {
             return value;
@@ -200,26 +203,26 @@ async fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-async fn until_status(node: &Handle, condition: impl Fn(&Status) -> bool) -> Status {
+async fn until_status(node: &ConsensusHandle, condition: impl Fn(&ConsensusStatus) -> bool) -> ConsensusStatus {
     until(|| Some(node.status()).filter(&condition)).await
 }
 
 /// Sets a register, which is idempotent.
-async fn set(node: &Handle, key: &str, value: &str) -> Result<u64, ProposeError> {
-    let answer = node.propose_bytes(format!("{key}={value}").into(), true).await?;
-    Ok(u64::from_be_bytes(answer.as_ref().try_into().unwrap()))
+async fn set(node: &ConsensusHandle, key: &str, value: &str) -> Result<u64, ProposeError> {
+    let response = node.propose_bytes(format!("{key}={value}").into(), true).await?;
+    Ok(u64::from_be_bytes(response.as_ref().try_into().unwrap()))
 }
 
-fn look(store: &dyn ReadStore, key: &str) -> Result<Option<String>, Fault> {
+fn read_register(store: &dyn ReadStore, key: &str) -> Result<Option<String>, Fault> {
     Ok(store.get(Table::Entries, key.as_bytes())?.map(|value| String::from_utf8(value).unwrap()))
 }
 
 /// Reads a register, and retries while the node has no leader or lags.
-async fn get(node: &Handle, key: &str) -> Option<String> {
-    let deadline = Instant::now() + PATIENCE;
+async fn get(node: &ConsensusHandle, key: &str) -> Option<String> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let key = key.to_owned();
-        match node.read(move |store| look(store, &key)).await {
+        match node.read(move |store| read_register(store, &key)).await {
             Err(ReadError::NoLeader(_) | ReadError::Lagging(_)) if Instant::now() < deadline => {}
             value => return value.unwrap(),
         }

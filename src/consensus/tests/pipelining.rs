@@ -50,7 +50,7 @@ async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut is_mute: O
 
 #[tokio::test(flavor = "multi_thread")]
 async fn responses_to_earlier_appends_confirm_no_read() {
-    let (mut cluster, is_mute) = (Cluster::of(3, Tuning::default()), watch::Sender::new(false));
+    let (mut cluster, is_mute) = (Cluster::of(3, ConsensusTuning::default()), watch::Sender::new(false));
     for (member, listener) in cluster.members.iter_mut().zip(cluster.listeners.iter().flatten()) {
         member.peer = format!("https://{}", relay(listener.local_addr().unwrap(), is_mute.subscribe()).await);
     }
@@ -68,7 +68,7 @@ async fn responses_to_earlier_appends_confirm_no_read() {
             sleep(Duration::from_millis(1 + (round + entry) % 8)).await;
         }
         is_mute.send_replace(true);
-        let read = timeout(MUTE, leader.read(|store| look(store, "a"))).await;
+        let read = timeout(MUTE, leader.read(|store| read_register(store, "a"))).await;
         assert!(!matches!(read, Ok(Ok(_))), "no follower was asked in round {round}");
         is_mute.send_replace(false);
     }

@@ -3,7 +3,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_reads_share_rounds() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     for node in cluster.running() {
         let before = node.metrics();
@@ -22,32 +22,32 @@ async fn concurrent_reads_share_rounds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_seen_at_a_glance_is_confirmed_unless_there_is_news() {
-    let cluster = Cluster::started(3, Tuning::default()).await;
+async fn speculative_read_is_confirmed_unless_the_state_changed() {
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     for (at, node) in cluster.running().enumerate() {
         let (now, next) = (at.to_string(), (at + 1).to_string());
         set(cluster.node(1), "a", &now).await.unwrap();
         assert_eq!(get(node, "a").await, Some(now.clone()));
         // The cluster may have written an entry of its own in between.
         let seen = loop {
-            let (value, seen) = node.glance(|store| look(store, "a")).expect("it is in memory");
+            let (value, seen) = node.glance(|store| read_register(store, "a")).expect("it is in memory");
             assert_eq!(value, Some(now.clone()));
-            match node.read_since(seen, |store| look(store, "a")).await.unwrap() {
+            match node.read_since(seen, |store| read_register(store, "a")).await.unwrap() {
                 None => break seen,
                 news => assert_eq!(news, Some(Some(now.clone()))),
             }
         };
         set(cluster.node(2), "a", &next).await.unwrap();
-        assert_eq!(node.read_since(seen, |store| look(store, "a")).await.unwrap(), Some(Some(next)));
+        assert_eq!(node.read_since(seen, |store| read_register(store, "a")).await.unwrap(), Some(Some(next)));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_majority_reads_and_proposals_end_in_time() {
-    let tuning = Tuning {
+async fn reads_and_proposals_time_out_without_a_quorum() {
+    let tuning = ConsensusTuning {
         propose_deadline: Duration::from_millis(1500),
         read_deadline: Duration::from_millis(1500),
-        ..Tuning::default()
+        ..ConsensusTuning::default()
     };
     let mut cluster = Cluster::started(3, tuning).await;
     let leader = cluster.leader().await;
@@ -57,13 +57,13 @@ async fn without_a_majority_reads_and_proposals_end_in_time() {
     }
     let node = cluster.node(leader);
     let begun = Instant::now();
-    let error = node.read(|store| look(store, "a")).await.unwrap_err();
+    let error = node.read(|store| read_register(store, "a")).await.unwrap_err();
     assert!(matches!(error, ReadError::NoLeader(_)), "{error}");
     until_status(node, |status| status.leader.is_none() && !status.ready).await;
     let error = set(node, "a", "2").await.unwrap_err();
     assert!(matches!(error, ProposeError::NoLeader(_)), "nothing was appended: {error}");
     assert!(begun.elapsed() < Duration::from_secs(20));
-    let local = node.read_local(|store| look(store, "a")).await.unwrap();
+    let local = node.read_local(|store| read_register(store, "a")).await.unwrap();
     assert_eq!(local.as_deref(), Some("1"));
 }
 
@@ -71,7 +71,7 @@ async fn without_a_majority_reads_and_proposals_end_in_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_on_followers_never_lag_behind_an_acknowledged_write() {
     use std::sync::atomic::{AtomicU64, Ordering};
-    let cluster = Cluster::started(3, Tuning::default()).await;
+    let cluster = Cluster::started(3, ConsensusTuning::default()).await;
     let acknowledged = Arc::new(AtomicU64::new(0));
     set(cluster.node(1), "n", "0").await.unwrap();
     let readers = cluster.running().flat_map(|node| [node.clone(), node.clone()]).map(|node| {

@@ -9,14 +9,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 async fn start(cluster: &mut Cluster, id: u64) {
     let data = cluster.data_dir(id);
-    until(|| crate::formation::DataDir::take(&data).ok()).await;
+    until(|| crate::formation::NodeDataDir::acquire(&data).ok()).await;
     let options = cluster.options(id).await;
-    cluster.nodes[id as usize - 1] = Some(Handle::start(options, Arc::new(Echo)).await.unwrap());
+    cluster.nodes[id as usize - 1] = Some(ConsensusHandle::start(options, Arc::new(Echo)).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fetched_state_is_no_witness_until_a_full_check_has_matched_a_third_node() {
-    let tuning = Tuning { snapshot_after: 5, keep_log: KeepLog::NOTHING, ..Tuning::default() };
+    let tuning = ConsensusTuning { snapshot_after: 5, keep_log: LogRetention::NOTHING, ..ConsensusTuning::default() };
     let mut cluster = Cluster::of(3, tuning);
     for id in 1..=3 {
         start(&mut cluster, id).await;
@@ -57,14 +57,19 @@ async fn a_fetched_state_is_no_witness_until_a_full_check_has_matched_a_third_no
     }
     start(&mut cluster, 2).await;
     start(&mut cluster, 3).await;
-    until(|| cluster.running().all(Handle::is_witness).then_some(())).await;
+    until(|| cluster.running().all(ConsensusHandle::is_witness).then_some(())).await;
     assert!(cluster.running().all(|node| node.metrics().disagreements == 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_is_not_purged_after_a_disagreement() {
     // A node that is short of space does purge, so the result must not depend on this machine's disk.
-    let tuning = Tuning { snapshot_after: 5, keep_log: KeepLog::NOTHING, disk_reserve: Some(0), ..Tuning::default() };
+    let tuning = ConsensusTuning {
+        snapshot_after: 5,
+        keep_log: LogRetention::NOTHING,
+        disk_reserve: Some(0),
+        ..ConsensusTuning::default()
+    };
     let mut cluster = Cluster::of(1, tuning);
     start(&mut cluster, 1).await;
     let node = cluster.node(1);
@@ -87,9 +92,9 @@ async fn the_log_is_not_purged_after_a_disagreement() {
 }
 
 /// The system's clock, whose monotonic time is ahead by a number of hours.
-struct Skipping(SharedClock, Arc<AtomicU64>);
+struct SkippingClock(SharedClock, Arc<AtomicU64>);
 
-impl Clock for Skipping {
+impl Clock for SkippingClock {
     fn monotonic(&self) -> Duration {
         self.0.monotonic() + Duration::from_secs(3600 * self.1.load(Ordering::Relaxed))
     }
@@ -105,10 +110,10 @@ impl Clock for Skipping {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_check_runs_once_a_day() {
-    let (mut cluster, hours) = (Cluster::of(1, Tuning::default()), Arc::new(AtomicU64::new(0)));
-    let clock = SharedClock::new(Skipping(SharedClock::system(), Arc::clone(&hours)));
-    let options = Options { clock, ..cluster.options(1).await };
-    let node = Handle::start(options, Arc::new(Echo)).await.unwrap();
+    let (mut cluster, hours) = (Cluster::of(1, ConsensusTuning::default()), Arc::new(AtomicU64::new(0)));
+    let clock = SharedClock::new(SkippingClock(SharedClock::system(), Arc::clone(&hours)));
+    let options = ConsensusOptions { clock, ..cluster.options(1).await };
+    let node = ConsensusHandle::start(options, Arc::new(Echo)).await.unwrap();
     until(|| (node.metrics().is_leader && node.schema() >= Schema::SECOND).then_some(())).await;
     let mut last = None;
     for _ in 0..2 {

@@ -26,8 +26,8 @@ impl Gate {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn listings_that_take_for_ever_keep_neither_jobs_nor_points_waiting() {
-    let cluster = Cluster::started(1, Tuning::default()).await;
+async fn slow_listings_block_neither_jobs_nor_point_queries() {
+    let cluster = Cluster::started(1, ConsensusTuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     let node = cluster.node(1);
     let (gate, begun) = (Arc::new(Gate::default()), Arc::new(AtomicUsize::new(0)));
@@ -38,7 +38,7 @@ async fn listings_that_take_for_ever_keep_neither_jobs_nor_points_waiting() {
                 let query = move |store: &dyn ReadStore| {
                     begun.fetch_add(1, Ordering::Relaxed);
                     gate.wait();
-                    look(store, "a")
+                    read_register(store, "a")
                 };
                 node.read_local_as(QueryKind::Listing, query).await.unwrap()
             })
@@ -49,13 +49,13 @@ async fn listings_that_take_for_ever_keep_neither_jobs_nor_points_waiting() {
     let others = async {
         for _ in 0..100 {
             assert_eq!(
-                node.read_local_as(QueryKind::Job, |store| look(store, "a")).await.unwrap().as_deref(),
+                node.read_local_as(QueryKind::Job, |store| read_register(store, "a")).await.unwrap().as_deref(),
                 Some("1")
             );
             assert_eq!(get(node, "a").await.as_deref(), Some("1"));
         }
     };
-    let answered = tokio::time::timeout(PATIENCE, others).await;
+    let answered = tokio::time::timeout(TIMEOUT, others).await;
     let at_once = begun.load(Ordering::Relaxed);
     gate.open();
     answered.expect("small reads and jobs are answered");
@@ -67,16 +67,16 @@ async fn listings_that_take_for_ever_keep_neither_jobs_nor_points_waiting() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_query_stops_when_its_request_ends() {
-    let cluster = Cluster::started(1, Tuning::default()).await;
+    let cluster = Cluster::started(1, ConsensusTuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     let (node, gate) = (cluster.node(1).clone(), Arc::new(Gate::default()));
     let (sender, mut reads) = tokio::sync::mpsc::channel(2);
     let closed = Arc::clone(&gate);
     let query = move |store: &dyn ReadStore| {
-        sender.try_send(look(store, "a").is_ok()).unwrap();
+        sender.try_send(read_register(store, "a").is_ok()).unwrap();
         closed.wait();
-        sender.try_send(look(store, "a").is_ok()).unwrap();
-        look(store, "a")
+        sender.try_send(read_register(store, "a").is_ok()).unwrap();
+        read_register(store, "a")
     };
     let request = tokio::spawn(async move { node.read_local_as(QueryKind::Listing, query).await });
     let first = reads.recv().await;

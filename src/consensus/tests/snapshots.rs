@@ -2,8 +2,12 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_away_for_long_gets_a_snapshot() {
-    let tuning =
-        Tuning { snapshot_after: 200, keep_log: KeepLog::NOTHING, snapshot_chunk_bytes: 1000, ..Tuning::default() };
+    let tuning = ConsensusTuning {
+        snapshot_after: 200,
+        keep_log: LogRetention::NOTHING,
+        snapshot_chunk_bytes: 1000,
+        ..ConsensusTuning::default()
+    };
     let mut cluster = Cluster::started(3, tuning).await;
     let away = cluster.follower().await;
     set(cluster.node(1), "before", "1").await.unwrap();
@@ -37,9 +41,9 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
 
 /// Several snapshots are built meanwhile, but the log that they cover is retained.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_for_a_while_gets_what_it_lacks() {
+async fn briefly_absent_node_catches_up_from_the_log() {
     // With the default reserve, a machine with less than a tenth of its disk free keeps no log.
-    let tuning = Tuning { snapshot_after: 100, disk_reserve: Some(1 << 20), ..Tuning::default() };
+    let tuning = ConsensusTuning { snapshot_after: 100, disk_reserve: Some(1 << 20), ..ConsensusTuning::default() };
     let mut cluster = Cluster::started(3, tuning).await;
     let away = cluster.follower().await;
     cluster.kill(away);
@@ -57,7 +61,12 @@ async fn a_node_that_was_away_for_a_while_gets_what_it_lacks() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_is_replayed_from_where_the_state_was() {
-    let tuning = Tuning { snapshot_after: 300, keep_log: KeepLog::NOTHING, max_batch_entries: 7, ..Tuning::default() };
+    let tuning = ConsensusTuning {
+        snapshot_after: 300,
+        keep_log: LogRetention::NOTHING,
+        max_batch_entries: 7,
+        ..ConsensusTuning::default()
+    };
     let mut cluster = Cluster::started(1, tuning).await;
     for round in 0..100 {
         set(cluster.node(1), &format!("k{round}"), "1").await.unwrap();
@@ -66,7 +75,7 @@ async fn the_log_is_replayed_from_where_the_state_was() {
     cluster.lose_state(1).await;
     cluster.start(1).await;
     cluster.leader().await;
-    let there = cluster.node(1).read(|store| set_of(store, 100));
+    let there = cluster.node(1).read(|store| count_set(store, 100));
     assert_eq!(there.await.unwrap(), 100);
     // With a snapshot on the disk, and the log behind it purged, the snapshot comes first.
     for round in 100..450 {
@@ -77,15 +86,15 @@ async fn the_log_is_replayed_from_where_the_state_was() {
     cluster.lose_state(1).await;
     cluster.start(1).await;
     cluster.leader().await;
-    let there = cluster.node(1).read(|store| set_of(store, 450));
+    let there = cluster.node(1).read(|store| count_set(store, 450));
     assert_eq!(there.await.unwrap(), 450);
 }
 
 /// Unsynced state is recovered from the log, and from the snapshot for entries that were purged.
 #[tokio::test(flavor = "multi_thread")]
-async fn losing_the_state_after_the_log_was_purged_takes_nothing_that_was_acknowledged() {
+async fn acknowledged_writes_survive_state_loss_after_a_purge() {
     const WRITERS: u64 = 8;
-    let tuning = Tuning { snapshot_after: 40, keep_log: KeepLog::NOTHING, ..Tuning::default() };
+    let tuning = ConsensusTuning { snapshot_after: 40, keep_log: LogRetention::NOTHING, ..ConsensusTuning::default() };
     let mut cluster = Cluster::started(1, tuning).await;
     for round in 1..=3 {
         let writers = (0..WRITERS).map(|writer| {
@@ -126,12 +135,16 @@ fn size_of(dir: &std::path::Path) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_disk_holds_what_is_in_use_and_not_what_was_ever_written() {
+async fn disk_usage_follows_live_data() {
     const ROUNDS: usize = 400;
     const WRITERS: usize = 16;
     const BYTES: usize = 32 << 10;
     // Only the size can trigger a snapshot: there are far fewer entries than `snapshot_after`.
-    let tuning = Tuning { snapshot_after_bytes: 16 << 20, keep_log: KeepLog::NOTHING, ..Tuning::default() };
+    let tuning = ConsensusTuning {
+        snapshot_after_bytes: 16 << 20,
+        keep_log: LogRetention::NOTHING,
+        ..ConsensusTuning::default()
+    };
     let cluster = Cluster::started(1, tuning).await;
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| {
@@ -162,6 +175,6 @@ async fn the_disk_holds_what_is_in_use_and_not_what_was_ever_written() {
 }
 
 /// How many of the first `count` registers are set.
-fn set_of(store: &dyn ReadStore, of: u32) -> Result<u32, Fault> {
-    (0..of).map(|number| Ok(u32::from(look(store, &format!("k{number}"))?.is_some()))).sum()
+fn count_set(store: &dyn ReadStore, count: u32) -> Result<u32, Fault> {
+    (0..count).map(|number| Ok(u32::from(read_register(store, &format!("k{number}"))?.is_some()))).sum()
 }

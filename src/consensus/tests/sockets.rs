@@ -5,7 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::{Handle, KeepLog, Member, Options, PeerService, ProposeError, Tuning};
+use crate::{
+    ClusterMember, ConsensusHandle, ConsensusOptions, ConsensusTuning, LogRetention, PeerService, ProposeError,
+};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -16,9 +18,9 @@ use ringmaster_domain::{
 };
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
+use ringmaster_trust::{CertificateAuthority, MemberCredentials, MemberIdentity};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct NoService;
 
@@ -29,24 +31,24 @@ impl PeerService for NoService {
 }
 
 /// Credentials for a node of the cluster whose secret is the byte `secret`, repeated.
-fn credentials(secret: u8, node: u64) -> Credentials {
+fn credentials(secret: u8, node: u64) -> MemberCredentials {
     let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap();
-    Credentials::issued(&authority, Identity::Directory(NodeId(node)), &SharedClock::system()).unwrap()
+    MemberCredentials::issued(&authority, MemberIdentity::Directory(NodeId(node)), &SharedClock::system()).unwrap()
 }
 
-fn listeners(count: usize) -> (Vec<TcpListener>, Vec<Member>) {
+fn listeners(count: usize) -> (Vec<TcpListener>, Vec<ClusterMember>) {
     let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let members = listeners.iter().zip(1..).map(|(listener, id)| {
         let peer = format!("https://{}", listener.local_addr().unwrap());
-        Member { id: NodeId(id), url: "http://user.invalid".into(), peer }
+        ClusterMember { id: NodeId(id), url: "http://user.invalid".into(), peer }
     });
     let members = members.collect();
     (listeners, members)
 }
 
-async fn start(dir: &Path, listener: TcpListener, members: &[Member], id: u64) -> Handle {
+async fn start(dir: &Path, listener: TcpListener, members: &[ClusterMember], id: u64) -> ConsensusHandle {
     let member = &members[id as usize - 1];
-    let options = Options {
+    let options = ConsensusOptions {
         node_id: member.id,
         data_dir: dir.join(format!("node-{id}")),
         peer_listener: listener,
@@ -59,13 +61,13 @@ async fn start(dir: &Path, listener: TcpListener, members: &[Member], id: u64) -
         others: None,
         policy: Policy { copies: 3, ..Policy::default() },
         clock: SharedClock::system(),
-        tuning: Tuning { snapshot_after: 500, keep_log: KeepLog::NOTHING, ..Tuning::default() },
+        tuning: ConsensusTuning { snapshot_after: 500, keep_log: LogRetention::NOTHING, ..ConsensusTuning::default() },
     };
-    Handle::start(options, Arc::new(NoService)).await.unwrap()
+    ConsensusHandle::start(options, Arc::new(NoService)).await.unwrap()
 }
 
 async fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(value) = condition() {
             return value;
@@ -75,7 +77,7 @@ async fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-async fn leader<'a>(nodes: impl Iterator<Item = &'a Handle> + Clone) -> NodeId {
+async fn leader<'a>(nodes: impl Iterator<Item = &'a ConsensusHandle> + Clone) -> NodeId {
     until(|| nodes.clone().find(|node| node.metrics().is_leader).map(|node| node.status().node_id)).await
 }
 
@@ -109,8 +111,8 @@ fn mkdir(user: UserId, path: &str) -> Proposal {
     }
 }
 
-async fn user(node: &Handle, name: &str) -> UserId {
-    let deadline = Instant::now() + PATIENCE;
+async fn user(node: &ConsensusHandle, name: &str) -> UserId {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match node.propose(signup(name)).await {
             Ok(Ok(Outcome::User { user_id, .. })) => return user_id,
@@ -121,7 +123,7 @@ async fn user(node: &Handle, name: &str) -> UserId {
 }
 
 /// All rows of a node that the state machine owns.
-async fn content(node: &Handle) -> (u64, Vec<(Table, Vec<u8>, Vec<u8>)>) {
+async fn content(node: &ConsensusHandle) -> (u64, Vec<(Table, Vec<u8>, Vec<u8>)>) {
     let read = node.read_whole(|store, index| {
         let mut all = Vec::new();
         for table in Table::KNOWN {
@@ -137,7 +139,7 @@ async fn content(node: &Handle) -> (u64, Vec<(Table, Vec<u8>, Vec<u8>)>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operation_takes_effect_once_whoever_leads() {
+async fn operation_takes_effect_once_across_leaders() {
     let dir = tempfile::tempdir().unwrap();
     let (listeners, members) = listeners(3);
     let mut nodes = Vec::new();

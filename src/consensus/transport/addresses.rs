@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::{Call, CallError, Peers, Target};
+use super::{PeerCallError, PeerCallKind, PeerTarget, PeerTransport};
 use ringmaster_domain::NodeId;
 
 /// The members' addresses in the latest membership. openraft creates each client once with a fixed address, so the
@@ -27,56 +27,58 @@ impl KnownAddresses {
         *self.0.lock() = known;
     }
 
-    pub(crate) fn of(&self, node: NodeId) -> Option<String> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<String> {
         self.0.lock().get(&node).cloned()
     }
 }
 
 /// A transport that tries both the registered and the configured address of a node.
-pub(crate) struct AddressBook {
-    peers: Arc<dyn Peers>,
-    listed: BTreeMap<NodeId, String>,
+pub(crate) struct AddressFallbackTransport {
+    peers: Arc<dyn PeerTransport>,
+    configured: BTreeMap<NodeId, String>,
     /// The nodes whose configured address is tried first.
-    by_list: Arc<Mutex<BTreeSet<NodeId>>>,
+    prefers_configured: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 
-impl AddressBook {
-    pub(crate) fn new(peers: Arc<dyn Peers>, listed: BTreeMap<NodeId, String>) -> Self {
-        Self { peers, listed, by_list: Arc::default() }
+impl AddressFallbackTransport {
+    pub(crate) fn new(peers: Arc<dyn PeerTransport>, configured: BTreeMap<NodeId, String>) -> Self {
+        Self { peers, configured, prefers_configured: Arc::default() }
     }
 }
 
-impl Peers for AddressBook {
+impl PeerTransport for AddressFallbackTransport {
     fn call(
         &self,
-        target: &Target,
-        call: Call,
+        target: &PeerTarget,
+        call: PeerCallKind,
         body: Bytes,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
-        let Some(listed) = self.listed.get(&target.id).filter(|listed| **listed != target.address) else {
+    ) -> BoxFuture<'static, Result<Bytes, PeerCallError>> {
+        let Some(configured) = self.configured.get(&target.id).filter(|configured| **configured != target.address)
+        else {
             return self.peers.call(target, call, body, timeout);
         };
-        let (id, listed) = (target.id, Target { id: target.id, address: listed.clone() });
-        let by_list = self.by_list.lock().contains(&id);
-        let (first, second) = if by_list { (listed, target.clone()) } else { (target.clone(), listed) };
-        let begun = self.peers.call(&first, call, body.clone(), timeout);
-        let (peers, preferences) = (Arc::clone(&self.peers), Arc::clone(&self.by_list));
+        let (id, configured) = (target.id, PeerTarget { id: target.id, address: configured.clone() });
+        let prefers_configured = self.prefers_configured.lock().contains(&id);
+        let (first, second) =
+            if prefers_configured { (configured, target.clone()) } else { (target.clone(), configured) };
+        let attempt = self.peers.call(&first, call, body.clone(), timeout);
+        let (peers, preferences) = (Arc::clone(&self.peers), Arc::clone(&self.prefers_configured));
         Box::pin(async move {
-            let error = match begun.await {
-                Err(error @ (CallError::Unreachable(_) | CallError::Broken(_))) => error,
-                answered => return answered,
+            let error = match attempt.await {
+                Err(error @ (PeerCallError::Unreachable(_) | PeerCallError::Broken(_))) => error,
+                result => return result,
             };
             {
                 let mut preferences = preferences.lock();
-                if by_list {
+                if prefers_configured {
                     preferences.remove(&id)
                 } else {
                     preferences.insert(id)
                 };
             }
             match error {
-                CallError::Unreachable(_) => peers.call(&second, call, body, timeout).await,
+                PeerCallError::Unreachable(_) => peers.call(&second, call, body, timeout).await,
                 // The call may have arrived, so it must not be sent again.
                 error => Err(error),
             }

@@ -10,61 +10,67 @@ use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::channel::Channel;
-use super::{Call, CallError, KnownCluster, Lane, MAX_BODY_BYTES, PROTOCOL, Peers, Target};
+use super::channel::PeerChannel;
+use super::{
+    MAX_BODY_BYTES, PROTOCOL_VERSION, PeerCallError, PeerCallKind, PeerTarget, PeerTransport, SharedClusterId,
+    TransportLane,
+};
 use ringmaster_domain::{ClusterId, NodeId};
-use ringmaster_trust::Credentials;
+use ringmaster_trust::MemberCredentials;
 
 pub(super) const FROM: &str = "ringmaster-from";
 pub(super) const TO: &str = "ringmaster-to";
 /// Carries the sender's version of the peer protocol.
-pub(super) const SPOKEN: &str = "ringmaster-protocol";
+pub(super) const PROTOCOL_HEADER: &str = "ringmaster-protocol";
 pub(super) const CLUSTER: &str = "ringmaster-cluster";
 /// Absent in the original generation.
 pub(super) const GENERATION: &str = "ringmaster-generation";
 
 /// An idle channel is closed after this time, because a firewall may have dropped its state.
-const IDLE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Makes calls to other nodes over HTTP channels.
-pub(crate) struct HttpPeers {
+pub(crate) struct HttpPeerTransport {
     node: NodeId,
-    cluster: KnownCluster,
-    credentials: Credentials,
-    channels: Mutex<HashMap<(Target, Lane), Kept>>,
+    cluster: SharedClusterId,
+    credentials: MemberCredentials,
+    channels: Mutex<HashMap<(PeerTarget, TransportLane), CachedChannel>>,
 }
 
-struct Kept {
-    channel: Arc<Channel>,
+struct CachedChannel {
+    channel: Arc<PeerChannel>,
     /// The cluster id and the generation of the credentials with which the channel was opened.
-    shown: (Option<ClusterId>, u64),
-    used: Instant,
+    identity: (Option<ClusterId>, u64),
+    last_used: Instant,
 }
 
-impl HttpPeers {
-    pub(crate) fn new(node: NodeId, credentials: &Credentials, cluster: KnownCluster) -> Self {
+impl HttpPeerTransport {
+    pub(crate) fn new(node: NodeId, credentials: &MemberCredentials, cluster: SharedClusterId) -> Self {
         Self { node, cluster, credentials: credentials.clone(), channels: Mutex::default() }
     }
 
     /// Returns a usable channel, opening one if necessary. A replaced channel closes after its last call.
-    fn channel(&self, target: &Target, lane: Lane) -> Arc<Channel> {
+    fn channel(&self, target: &PeerTarget, lane: TransportLane) -> Arc<PeerChannel> {
         let (key, now) = ((target.clone(), lane), Instant::now());
-        let shown = (self.cluster.get(), self.credentials.generation());
+        let identity = (self.cluster.get(), self.credentials.generation());
         let mut channels = self.channels.lock();
-        channels.retain(|_, kept| kept.shown == shown && now < kept.used + IDLE && kept.channel.is_usable());
-        let kept = channels.entry(key).or_insert_with(|| {
-            let channel = Channel::open(self.credentials.clone(), target.clone(), self.headers(target.id, shown.0));
-            Kept { channel: Arc::new(channel), shown, used: now }
+        channels.retain(|_, cached| {
+            cached.identity == identity && now < cached.last_used + IDLE_TIMEOUT && cached.channel.is_usable()
         });
-        kept.used = now;
-        Arc::clone(&kept.channel)
+        let cached = channels.entry(key).or_insert_with(|| {
+            let channel =
+                PeerChannel::open(self.credentials.clone(), target.clone(), self.headers(target.id, identity.0));
+            CachedChannel { channel: Arc::new(channel), identity, last_used: now }
+        });
+        cached.last_used = now;
+        Arc::clone(&cached.channel)
     }
 
     fn headers(&self, to: NodeId, cluster: Option<ClusterId>) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert(FROM, self.node.0.into());
         headers.insert(TO, to.0.into());
-        headers.insert(SPOKEN, PROTOCOL.into());
+        headers.insert(PROTOCOL_HEADER, PROTOCOL_VERSION.into());
         if let Some(cluster) = cluster {
             headers.insert(CLUSTER, HeaderValue::try_from(cluster.to_string()).expect("an id is digits and letters"));
         }
@@ -76,22 +82,22 @@ impl HttpPeers {
     }
 }
 
-impl Peers for HttpPeers {
+impl PeerTransport for HttpPeerTransport {
     fn call(
         &self,
-        target: &Target,
-        call: Call,
+        target: &PeerTarget,
+        call: PeerCallKind,
         body: Bytes,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+    ) -> BoxFuture<'static, Result<Bytes, PeerCallError>> {
         let channel = self.channel(target, call.lane());
         Box::pin(async move {
             // The peer would close the channel, which would fail all other calls on it.
             if body.len() > MAX_BODY_BYTES {
-                return Err(CallError::Refused(format!("the call is larger than {MAX_BODY_BYTES} bytes")));
+                return Err(PeerCallError::Refused(format!("the call is larger than {MAX_BODY_BYTES} bytes")));
             }
-            let answer = tokio::time::timeout(timeout, channel.call(call, body)).await;
-            answer.unwrap_or_else(|_| Err(CallError::Broken(format!("no response within {timeout:.1?}"))))
+            let response = tokio::time::timeout(timeout, channel.call(call, body)).await;
+            response.unwrap_or_else(|_| Err(PeerCallError::Broken(format!("no response within {timeout:.1?}"))))
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The frame format of calls and responses on a channel between two nodes.
 //!
 //! ```text
-//! length of the rest 4 | number of the call 8 | kind 1 | body
+//! length of the rest 4 | call id 8 | kind 1 | body
 //! ```
 //!
 //! Integers are big-endian. The kind of a call is its [`PeerCallKind`](super::PeerCallKind), or [`CANCEL`]. The kind of
@@ -13,28 +13,28 @@ use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 use super::MAX_BODY_BYTES;
 
 /// Maximum calls in flight per channel. Four log entries hold this many proposals.
-pub(super) const MAX_IN_HAND: usize = 1024;
+pub(super) const MAX_IN_FLIGHT: usize = 1024;
 /// Cancels the call with this number. The call still gets a response, which frees its permit.
 pub(super) const CANCEL: u8 = 0;
-pub(super) const ANSWER: u8 = 0;
+pub(super) const RESPONSE: u8 = 0;
 /// The body is an error message.
 pub(super) const REFUSAL: u8 = 1;
 /// Ready frames are batched into one write up to this size; larger batches would save nothing.
-pub(super) const ENOUGH_BYTES: usize = 64 * 1024;
-const HEAD_BYTES: usize = 9;
+pub(super) const WRITE_BATCH_BYTES: usize = 64 * 1024;
+const HEADER_BYTES: usize = 9;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Frame {
+pub(super) struct ChannelFrame {
     pub number: u64,
     pub kind: u8,
     /// At most [`MAX_BODY_BYTES`].
     pub body: Bytes,
 }
 
-impl Frame {
+impl ChannelFrame {
     pub(super) fn write(&self, to: &mut BytesMut) {
-        to.reserve(4 + HEAD_BYTES + self.body.len());
-        to.put_u32((HEAD_BYTES + self.body.len()) as u32);
+        to.reserve(4 + HEADER_BYTES + self.body.len());
+        to.put_u32((HEADER_BYTES + self.body.len()) as u32);
         to.put_u64(self.number);
         to.put_u8(self.kind);
         to.put_slice(&self.body);
@@ -42,14 +42,14 @@ impl Frame {
 }
 
 /// Decodes frames from bytes that may be split anywhere.
-pub(super) struct FrameReader {
+pub(super) struct ChannelFrameReader {
     codec: LengthDelimitedCodec,
     bytes: BytesMut,
 }
 
-impl FrameReader {
+impl ChannelFrameReader {
     pub(super) fn new() -> Self {
-        let codec = LengthDelimitedCodec::builder().max_frame_length(HEAD_BYTES + MAX_BODY_BYTES).new_codec();
+        let codec = LengthDelimitedCodec::builder().max_frame_length(HEADER_BYTES + MAX_BODY_BYTES).new_codec();
         Self { codec, bytes: BytesMut::new() }
     }
 
@@ -61,11 +61,11 @@ impl FrameReader {
     ///
     /// # Errors
     /// When a frame's length is invalid. The rest of the stream is then unreadable.
-    pub(super) fn next(&mut self) -> Result<Option<Frame>, &'static str> {
+    pub(super) fn next(&mut self) -> Result<Option<ChannelFrame>, &'static str> {
         match self.codec.decode(&mut self.bytes) {
             Ok(None) => Ok(None),
-            Ok(Some(mut rest)) if rest.len() >= HEAD_BYTES => {
-                Ok(Some(Frame { number: rest.get_u64(), kind: rest.get_u8(), body: rest.freeze() }))
+            Ok(Some(mut rest)) if rest.len() >= HEADER_BYTES => {
+                Ok(Some(ChannelFrame { number: rest.get_u64(), kind: rest.get_u8(), body: rest.freeze() }))
             }
             _ => Err("a frame is too long or too short"),
         }
@@ -77,8 +77,8 @@ mod tests {
     use super::*;
     use ringmaster_testkit::fuzz::try_bytes;
 
-    fn read(bytes: &[u8], piece: usize) -> Result<Vec<Frame>, &'static str> {
-        let (mut reader, mut frames) = (FrameReader::new(), Vec::new());
+    fn read(bytes: &[u8], piece: usize) -> Result<Vec<ChannelFrame>, &'static str> {
+        let (mut reader, mut frames) = (ChannelFrameReader::new(), Vec::new());
         for piece in bytes.chunks(piece) {
             reader.feed(piece);
             while let Some(frame) = reader.next()? {
@@ -89,8 +89,8 @@ mod tests {
     }
 
     #[test]
-    fn frames_that_are_cut_anywhere_or_bent() {
-        let frames = [0, 40, 1].map(|size| Frame { number: size, kind: 3, body: vec![7; size as usize].into() });
+    fn fuzz_handles_split_and_malformed_frames() {
+        let frames = [0, 40, 1].map(|size| ChannelFrame { number: size, kind: 3, body: vec![7; size as usize].into() });
         let mut bytes = BytesMut::new();
         frames.iter().for_each(|frame| frame.write(&mut bytes));
         (1..=bytes.len()).for_each(|piece| assert_eq!(read(&bytes, piece).expect("frames"), frames));

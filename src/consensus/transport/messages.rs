@@ -1,7 +1,8 @@
 //! The Raft messages of the peer protocol, and their conversion to and from openraft's types.
 //!
-//! Nodes of different releases exchange these messages, so **the names of fields and variants must not change**: MessagePack
-//! carries them. `tests/messages.rs` checks the bytes. openraft is built without serde, so none of its types can reach the wire.
+//! Nodes of different releases exchange these messages, so **the names of fields and variants must not change**:
+//! MessagePack carries them. `tests/messages.rs` checks the bytes. openraft is built without serde, so none of its
+//! types can reach the wire.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use openraft::raft::{
 use serde::{Deserialize, Serialize};
 
 use super::super::types::{
-    Blob, Entry, LeaderId, LogId, Membership, PeerNode, SnapshotMeta, StoredMembership, TypeConfig as C, Vote,
+    LeaderId, LogId, Membership, NodeAddresses, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig as C, Vote,
+    WireBytes,
 };
 
 #[derive(Serialize, Deserialize)]
@@ -68,7 +70,7 @@ struct WireMembershipFields {
     /// One set of voters, or several while the membership is joint.
     configs: Vec<BTreeSet<u64>>,
     /// Voters and learners.
-    nodes: BTreeMap<u64, PeerNode>,
+    nodes: BTreeMap<u64, NodeAddresses>,
 }
 
 impl From<WireMembership> for WireMembershipFields {
@@ -95,12 +97,12 @@ struct WireEntry {
 #[derive(Serialize, Deserialize)]
 enum WireEntryPayload {
     Blank,
-    Normal(Blob),
+    Normal(WireBytes),
     Membership(WireMembership),
 }
 
-impl From<Entry> for WireEntry {
-    fn from(Entry { log_id, payload }: Entry) -> Self {
+impl From<RaftEntry> for WireEntry {
+    fn from(RaftEntry { log_id, payload }: RaftEntry) -> Self {
         let payload = match payload {
             EntryPayload::Blank => WireEntryPayload::Blank,
             EntryPayload::Normal(proposals) => WireEntryPayload::Normal(proposals),
@@ -110,7 +112,7 @@ impl From<Entry> for WireEntry {
     }
 }
 
-impl From<WireEntry> for Entry {
+impl From<WireEntry> for RaftEntry {
     fn from(WireEntry { log_id, payload }: WireEntry) -> Self {
         let payload = match payload {
             WireEntryPayload::Blank => EntryPayload::Blank,
@@ -121,7 +123,7 @@ impl From<WireEntry> for Entry {
     }
 }
 
-/// The body of `Call::Append` and `Call::Heartbeat`.
+/// The body of `PeerCallKind::Append` and `PeerCallKind::Heartbeat`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct WireAppendRequest {
     vote: WireVote,
@@ -188,7 +190,7 @@ impl WireAppendResponse {
     }
 }
 
-/// The body of `Call::Vote` and `Call::PreVote`.
+/// The body of `PeerCallKind::Vote` and `PeerCallKind::PreVote`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct WireVoteRequest {
     vote: WireVote,
@@ -211,9 +213,9 @@ impl From<VoteRequest<C>> for WireVoteRequest {
 impl WireVoteRequest {
     /// The request for a voter whose current vote is `own_vote`.
     ///
-    /// openraft overrides the leader's lease only for a transfer from the leader that the voter follows. The message does not
-    /// name a leader, so every transfer is attributed to that one. A delayed transfer can therefore depose a later leader
-    /// during its lease, which is **safe only because no read relies on a lease** (`handle/read.rs`).
+    /// openraft overrides the leader's lease only for a transfer from the leader that the voter follows. The message
+    /// does not name a leader, so every transfer is attributed to that one. A delayed transfer can therefore depose a
+    /// later leader during its lease, which is **safe only because no read relies on a lease** (`handle/read.rs`).
     pub(crate) fn into_request(self, own_vote: Vote) -> VoteRequest<C> {
         VoteRequest {
             vote: self.vote.into(),
@@ -242,7 +244,7 @@ impl From<WireVoteResponse> for VoteResponse<C> {
     }
 }
 
-/// The body of `Call::Transfer`, which the leader sends to every voter.
+/// The body of `PeerCallKind::Transfer`, which the leader sends to every voter.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct WireTransferRequest {
     from_leader: WireVote,
@@ -334,7 +336,7 @@ impl From<WireSnapshotMeta> for SnapshotMeta {
     }
 }
 
-/// The body of `Call::SnapshotFinish` from a leader: the follower installs the files that it has received under `name`.
+/// The body of `SnapshotFinish` from a leader: the follower installs the files that it has received under `name`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct WireSnapshotRequest {
     pub name: String,
@@ -348,8 +350,8 @@ pub(crate) struct WireSnapshotResponse {
     pub vote: WireVote,
 }
 
-/// The body of `Call::SnapshotFinish` for a node that rebuilds a damaged state. The field `rebuild` distinguishes it from a
-/// [`WireSnapshotRequest`].
+/// The body of `SnapshotFinish` for a node that rebuilds a damaged state. The field `rebuild` distinguishes it
+/// from a [`WireSnapshotRequest`].
 #[derive(Serialize, Deserialize)]
 pub(crate) struct WireRebuildRequest {
     pub name: String,

@@ -10,15 +10,15 @@
 mod addresses;
 mod channel;
 pub(crate) mod client;
-mod distances;
 mod frames;
+mod heartbeat_schedule;
 pub(crate) mod messages;
 mod network;
 mod pacing;
 mod pipeline;
 mod responses;
+mod round_trips;
 pub(crate) mod server;
-mod turns;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -28,27 +28,27 @@ use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use self::addresses::{AddressBook, KnownAddresses};
-pub(crate) use self::distances::Distances;
-pub(crate) use self::network::{Introduction, Network, Sending, SnapshotGuard};
-pub(crate) use self::pacing::Pacing;
-pub use self::server::{AnswerBody, MemberCalls};
+pub(crate) use self::addresses::{AddressFallbackTransport, KnownAddresses};
+pub(crate) use self::network::{RaftClientFactory, RollbackChecker, SnapshotGuard, SnapshotTransfers};
+pub(crate) use self::pacing::ReplicationPacer;
+pub(crate) use self::round_trips::RoundTripTimes;
+pub use self::server::{MemberRequestHandler, MemberResponseBody};
 use ringmaster_domain::{ClusterId, NodeId};
 use ringmaster_types::Generation;
 
 /// The version of the peer protocol, which every caller sends. Raise it if an older node would misread a call or
 /// response; a new field or call needs no new version. Adjacent versions are compatible, so a cluster can be upgraded
 /// node by node.
-pub(crate) const PROTOCOL: u64 = if cfg!(feature = "next-schema") { 2 } else { 1 };
+pub(crate) const PROTOCOL_VERSION: u64 = if cfg!(feature = "next-schema") { 2 } else { 1 };
 
 /// # Errors
 /// When the caller's version differs from this node's by more than one.
 fn check_protocol(theirs: u64) -> Result<(), String> {
-    if theirs.abs_diff(PROTOCOL) <= 1 {
+    if theirs.abs_diff(PROTOCOL_VERSION) <= 1 {
         return Ok(());
     }
     Err(format!(
-        "the caller uses peer protocol version {theirs}, but this node uses version {PROTOCOL}: upgrade the older \
+        "the caller uses peer protocol version {theirs}, but this node uses version {PROTOCOL_VERSION}: upgrade the older \
          node, one release at a time"
     ))
 }
@@ -59,7 +59,7 @@ pub(crate) const MAX_BODY_BYTES: usize = 16 << 20;
 
 /// The kind of a call between nodes. The numbers are sent on the wire and must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum PeerCallKind {
     Append = 1,
     Heartbeat = 2,
     Vote = 3,
@@ -67,15 +67,15 @@ pub(crate) enum Call {
     Transfer = 5,
     ReadIndex = 6,
     SnapshotBegin = 7,
-    SnapshotPiece = 8,
+    SnapshotChunk = 8,
     SnapshotFinish = 9,
     Propose = 10,
-    Ask = 11,
+    Service = 11,
     Status = 12,
     Change = 13,
     Removed = 14,
     /// Sends the caller's stored position, and asks for the highest one that it has acknowledged.
-    Recall = 15,
+    RollbackCheck = 15,
     /// Asks the receiver to store a promise to support a schema.
     Promise = 16,
     Hello = 17,
@@ -84,18 +84,18 @@ pub(crate) enum Call {
 
 /// The channel that a call takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Lane {
+pub(crate) enum TransportLane {
     Append,
-    Vital,
+    Control,
     Snapshot,
     /// Proposals, sent from the threads of the layer above.
     Forward,
     /// Other requests of the layer above, which must not queue behind commits.
-    Ask,
-    Work,
+    Service,
+    Management,
 }
 
-impl Call {
+impl PeerCallKind {
     pub(crate) const ALL: [Self; 18] = [
         Self::Append,
         Self::Heartbeat,
@@ -104,29 +104,33 @@ impl Call {
         Self::Transfer,
         Self::ReadIndex,
         Self::SnapshotBegin,
-        Self::SnapshotPiece,
+        Self::SnapshotChunk,
         Self::SnapshotFinish,
         Self::Propose,
-        Self::Ask,
+        Self::Service,
         Self::Status,
         Self::Change,
         Self::Removed,
-        Self::Recall,
+        Self::RollbackCheck,
         Self::Promise,
         Self::Hello,
         Self::Form,
     ];
 
-    pub(crate) const fn lane(self) -> Lane {
+    pub(crate) const fn lane(self) -> TransportLane {
         match self {
-            Self::Append => Lane::Append,
-            Self::Heartbeat | Self::Vote | Self::PreVote | Self::Transfer | Self::ReadIndex => Lane::Vital,
-            Self::SnapshotBegin | Self::SnapshotPiece | Self::SnapshotFinish => Lane::Snapshot,
-            Self::Propose => Lane::Forward,
-            Self::Ask => Lane::Ask,
-            Self::Status | Self::Change | Self::Removed | Self::Recall | Self::Promise | Self::Hello | Self::Form => {
-                Lane::Work
-            }
+            Self::Append => TransportLane::Append,
+            Self::Heartbeat | Self::Vote | Self::PreVote | Self::Transfer | Self::ReadIndex => TransportLane::Control,
+            Self::SnapshotBegin | Self::SnapshotChunk | Self::SnapshotFinish => TransportLane::Snapshot,
+            Self::Propose => TransportLane::Forward,
+            Self::Service => TransportLane::Service,
+            Self::Status
+            | Self::Change
+            | Self::Removed
+            | Self::RollbackCheck
+            | Self::Promise
+            | Self::Hello
+            | Self::Form => TransportLane::Management,
         }
     }
 
@@ -138,11 +142,11 @@ impl Call {
 
 /// An estimate. With one file at a time, a node that is 10 ms away would receive at most 100 chunks of 1 MiB per
 /// second.
-pub(crate) const SNAPSHOT_FILES_AT_ONCE: usize = 4;
+pub(crate) const CONCURRENT_SNAPSHOT_FILES: usize = 4;
 
 /// The id and address of the node to call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Target {
+pub(crate) struct PeerTarget {
     pub id: NodeId,
     /// `https://host:port`
     pub address: String,
@@ -150,7 +154,7 @@ pub(crate) struct Target {
 
 /// The failure of a call to another node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum CallError {
+pub(crate) enum PeerCallError {
     /// No connection: the call did not arrive.
     #[error("it cannot be reached: {0}")]
     Unreachable(String),
@@ -164,9 +168,9 @@ pub(crate) enum CallError {
 
 /// The cluster that a node is part of, as its transport knows it: it is named in every call. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct KnownCluster(Arc<RwLock<(Option<ClusterId>, Generation)>>);
+pub struct SharedClusterId(Arc<RwLock<(Option<ClusterId>, Generation)>>);
 
-impl KnownCluster {
+impl SharedClusterId {
     /// `None` until the node belongs to a cluster.
     pub fn get(&self) -> Option<ClusterId> {
         self.0.read().0
@@ -183,30 +187,30 @@ impl KnownCluster {
 }
 
 /// Makes calls to other nodes.
-pub(crate) trait Peers: Send + Sync + 'static {
+pub(crate) trait PeerTransport: Send + Sync + 'static {
     fn call(
         &self,
-        target: &Target,
-        call: Call,
+        target: &PeerTarget,
+        call: PeerCallKind,
         body: Bytes,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, CallError>>;
+    ) -> BoxFuture<'static, Result<Bytes, PeerCallError>>;
 }
 
 /// A call from an authenticated directory node that is addressed to this node.
 #[derive(Debug)]
-pub(crate) struct Arrived {
+pub(crate) struct IncomingCall {
     pub from: NodeId,
     pub cluster: Option<ClusterId>,
     pub generation: Generation,
-    pub call: Call,
+    pub call: PeerCallKind,
     pub body: Bytes,
 }
 
 /// Handles the calls that the transport receives.
-pub(crate) trait Inbound: Send + Sync + 'static {
+pub(crate) trait PeerCallHandler: Send + Sync + 'static {
     /// An `Err` reaches the caller as [`PeerCallError::Refused`].
-    fn serve(&self, arrived: Arrived) -> BoxFuture<'static, Result<Bytes, String>>;
+    fn serve(&self, incoming: IncomingCall) -> BoxFuture<'static, Result<Bytes, String>>;
 }
 
 /// Encodes a body as MessagePack with field names, so that fields can be added.

@@ -21,7 +21,7 @@ use futures_util::{Stream, StreamExt, stream};
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::super::published::Published;
+use super::super::published::WatchedValue;
 use super::super::types::{LogId, TypeConfig};
 use ringmaster_domain::NodeId;
 
@@ -31,44 +31,44 @@ const ENTRIES_LAG: Duration = Duration::from_millis(20);
 const COMMIT_LAG: Duration = Duration::from_millis(40);
 /// The leak interval of a leaky bucket (an estimate): the leader is under load if entries arrive more often than this
 /// for longer than a burst. Without load, delays gain nothing.
-const SELDOM: Duration = Duration::from_millis(10);
+const LOAD_INTERVAL: Duration = Duration::from_millis(10);
 const BURST: u32 = 32;
 /// An append that carries only a commit index waits this long for entries, which would otherwise have to wait for its
 /// response.
-const MOMENT: Duration = Duration::from_millis(1);
+const PIGGYBACK_DELAY: Duration = Duration::from_millis(1);
 /// A follower counts as serving reads for between half and all of this time after a read. An estimate.
-const SERVES: Duration = Duration::from_secs(1);
+const READER_WINDOW: Duration = Duration::from_secs(1);
 
-type Request = AppendEntriesRequest<TypeConfig>;
+type AppendRequest = AppendEntriesRequest<TypeConfig>;
 
 /// The pacing state shared by the appends to all followers.
-pub(crate) struct Pacing {
+pub(crate) struct ReplicationPacer {
     committed: Box<dyn Fn() -> Option<LogId> + Send + Sync>,
     /// The followers that have recently requested a read index, and when.
-    reading: Published<BTreeMap<NodeId, Instant>>,
+    reading: WatchedValue<BTreeMap<NodeId, Instant>>,
 }
 
-impl Pacing {
+impl ReplicationPacer {
     /// `committed` says how far the log is committed now.
     pub(crate) fn new(committed: impl Fn() -> Option<LogId> + Send + Sync + 'static) -> Self {
-        Self { committed: Box::new(committed), reading: Published::default() }
+        Self { committed: Box::new(committed), reading: WatchedValue::default() }
     }
 
     /// Records a read at this follower, which releases its delayed appends.
-    pub(crate) fn note_read(&self, follower: NodeId) {
+    pub(crate) fn record_read(&self, follower: NodeId) {
         let known = self.reading.get();
-        if known.get(&follower).is_none_or(|at| at.elapsed() > SERVES / 2) {
-            let others = known.iter().map(|(id, at)| (*id, *at)).filter(|(_, at)| at.elapsed() < SERVES);
+        if known.get(&follower).is_none_or(|at| at.elapsed() > READER_WINDOW / 2) {
+            let others = known.iter().map(|(id, at)| (*id, *at)).filter(|(_, at)| at.elapsed() < READER_WINDOW);
             self.reading.publish(others.chain([(follower, Instant::now())]).collect());
         }
     }
 
     fn serves_reads(&self, follower: NodeId) -> bool {
-        self.reading.get().get(&follower).is_some_and(|at| at.elapsed() < SERVES)
+        self.reading.get().get(&follower).is_some_and(|at| at.elapsed() < READER_WINDOW)
     }
 
     /// Returns at `due`, or as soon as the follower serves reads.
-    async fn hold(&self, follower: NodeId, due: Instant) {
+    async fn delay(&self, follower: NodeId, due: Instant) {
         if Instant::now() < due {
             _ = timeout_at(due, self.reading.wait_for(|_| self.serves_reads(follower).then_some(()))).await;
         }
@@ -76,53 +76,53 @@ impl Pacing {
 
     /// Paces openraft's requests for a follower. The stream must not be polled after a request that was not fully
     /// accepted.
-    pub(super) fn of(
+    pub(super) fn pace(
         self: Arc<Self>,
         follower: NodeId,
-        requests: impl Stream<Item = Request> + Send + Unpin + 'static,
-    ) -> impl Stream<Item = Request> + Send + Unpin + 'static {
+        requests: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    ) -> impl Stream<Item = AppendRequest> + Send + Unpin + 'static {
         let (requests, now) = (requests.fuse(), Instant::now());
-        let paced = Paced {
-            pacing: self,
+        let paced = PacedAppends {
+            pacer: self,
             follower,
             requests,
-            there: None,
+            last_sent: None,
             next_entries: None,
-            told: (None, now),
+            reported_commit: (None, now),
             drained: now,
         };
         Box::pin(stream::unfold(paced, |mut paced| async move { Some((paced.next().await?, paced)) }))
     }
 }
 
-struct Paced<S> {
-    pacing: Arc<Pacing>,
+struct PacedAppends<S> {
+    pacer: Arc<ReplicationPacer>,
     follower: NodeId,
     requests: Fuse<S>,
     /// The last entry that was sent. `None` before the first call.
-    there: Option<Option<LogId>>,
+    last_sent: Option<Option<LogId>>,
     /// The latest time for the next append, if the last one carried entries.
     next_entries: Option<Instant>,
     /// The commit index last sent to the follower, and when the next one is due.
-    told: (Option<LogId>, Instant),
+    reported_commit: (Option<LogId>, Instant),
     /// When the leaky bucket will be empty; see [`LOAD_INTERVAL`].
     drained: Instant,
 }
 
-impl<S: Stream<Item = Request> + Unpin> Paced<S> {
-    async fn next(&mut self) -> Option<Request> {
-        let (pacing, follower, (told, due)) = (&*self.pacing, self.follower, self.told);
+impl<S: Stream<Item = AppendRequest> + Unpin> PacedAppends<S> {
+    async fn next(&mut self) -> Option<AppendRequest> {
+        let (pacer, follower, (reported_commit, due)) = (&*self.pacer, self.follower, self.reported_commit);
         // Raft has not counted this follower's response yet, so a commit shows that the quorum did not need it.
         if let Some(due) = self.next_entries
-            && Some((pacing.committed)()) >= self.there
+            && Some((pacer.committed)()) >= self.last_sent
         {
-            pacing.hold(follower, due).await;
+            pacer.delay(follower, due).await;
         }
         let mut request = self.requests.next().await?;
-        while request.entries.is_empty() && self.there == Some(request.prev_log_id) {
+        while request.entries.is_empty() && self.last_sent == Some(request.prev_log_id) {
             let is_due = async {
-                sleep(MOMENT).await;
-                pacing.hold(follower, due).await;
+                sleep(PIGGYBACK_DELAY).await;
+                pacer.delay(follower, due).await;
             };
             tokio::select! {
                 biased;
@@ -134,17 +134,17 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
             }
         }
         let (last, now) = (request.entries.last().map(|entry| entry.log_id), Instant::now());
-        let added = SELDOM * request.entries.len() as u32;
-        self.drained = (self.drained.max(now) + added).min(now + SELDOM * BURST * 2);
-        let lag = |under_load| if self.drained > now + SELDOM * BURST { under_load } else { Duration::ZERO };
+        let added = LOAD_INTERVAL * request.entries.len() as u32;
+        self.drained = (self.drained.max(now) + added).min(now + LOAD_INTERVAL * BURST * 2);
+        let lag = |under_load| if self.drained > now + LOAD_INTERVAL * BURST { under_load } else { Duration::ZERO };
         let catches_up = request.leader_commit > last;
         // If the request has uncommitted entries, the commit index can wait: another request follows when they commit.
-        if request.leader_commit < last && now < due && !pacing.serves_reads(follower) {
-            request.leader_commit = told;
-        } else if request.leader_commit > told {
-            self.told = (request.leader_commit, now + lag(COMMIT_LAG));
+        if request.leader_commit < last && now < due && !pacer.serves_reads(follower) {
+            request.leader_commit = reported_commit;
+        } else if request.leader_commit > reported_commit {
+            self.reported_commit = (request.leader_commit, now + lag(COMMIT_LAG));
         }
-        self.there = Some(last.or(request.prev_log_id));
+        self.last_sent = Some(last.or(request.prev_log_id));
         self.next_entries = last.filter(|_| !catches_up).map(|_| now + lag(ENTRIES_LAG));
         Some(request)
     }
@@ -159,44 +159,48 @@ mod tests {
     use openraft::EntryPayload;
     use tokio::sync::mpsc;
 
-    use super::super::super::types::{Entry, LeaderId, Vote};
+    use super::super::super::types::{LeaderId, RaftEntry, Vote};
     use super::*;
 
     const FOLLOWER: NodeId = NodeId(3);
-    const AT_ONCE: Duration = Duration::ZERO;
+    const NO_DELAY: Duration = Duration::ZERO;
 
     fn at(index: u64) -> LogId {
         LogId::new(LeaderId { term: 3, node_id: 2 }, index)
     }
 
-    struct Leader {
-        pacing: Arc<Pacing>,
+    struct PacedTestLeader {
+        pacer: Arc<ReplicationPacer>,
         committed: Arc<AtomicU64>,
-        requests: mpsc::UnboundedSender<Request>,
-        sent: BoxStream<'static, Request>,
+        requests: mpsc::UnboundedSender<AppendRequest>,
+        sent: BoxStream<'static, AppendRequest>,
     }
 
-    impl Leader {
+    impl PacedTestLeader {
         /// Creates a leader that has just sent `entries` entries up to index 106, with commit index 105.
         async fn after(entries: u64) -> Self {
             let committed = Arc::new(AtomicU64::new(105));
             let seen = Arc::clone(&committed);
-            let pacing = Arc::new(Pacing::new(move || Some(at(seen.load(Ordering::Relaxed)))));
-            let (requests, mut made) = mpsc::unbounded_channel();
-            let sent = Arc::clone(&pacing).of(FOLLOWER, stream::poll_fn(move |cx| made.poll_recv(cx))).boxed();
-            let mut this = Self { pacing, committed, requests, sent };
-            let there = 106 - entries;
-            assert_eq!(this.asks(there, 0, 3).sends().await, (0, 3, AT_ONCE), "the first one finds out what is there");
-            assert_eq!(this.asks(there, entries, 105).sends().await, (entries as usize, 105, AT_ONCE));
+            let pacer = Arc::new(ReplicationPacer::new(move || Some(at(seen.load(Ordering::Relaxed)))));
+            let (requests, mut receiver) = mpsc::unbounded_channel();
+            let sent = Arc::clone(&pacer).pace(FOLLOWER, stream::poll_fn(move |cx| receiver.poll_recv(cx))).boxed();
+            let mut this = Self { pacer, committed, requests, sent };
+            let last_sent = 106 - entries;
+            assert_eq!(
+                this.submit(last_sent, 0, 3).next_sent().await,
+                (0, 3, NO_DELAY),
+                "the first one finds out what is there"
+            );
+            assert_eq!(this.submit(last_sent, entries, 105).next_sent().await, (entries as usize, 105, NO_DELAY));
             this
         }
 
-        fn asks(&mut self, behind: u64, entries: u64, committed: u64) -> &mut Self {
-            let entry = |index| Entry { log_id: at(index), payload: EntryPayload::Blank };
+        fn submit(&mut self, prev: u64, entries: u64, committed: u64) -> &mut Self {
+            let entry = |index| RaftEntry { log_id: at(index), payload: EntryPayload::Blank };
             let request = AppendEntriesRequest {
                 vote: Vote::new_committed(3, 2),
-                prev_log_id: Some(at(behind)),
-                entries: (behind + 1..=behind + entries).map(entry).collect(),
+                prev_log_id: Some(at(prev)),
+                entries: (prev + 1..=prev + entries).map(entry).collect(),
                 leader_commit: Some(at(committed)),
             };
             self.requests.send(request).expect("it is taken");
@@ -204,7 +208,7 @@ mod tests {
         }
 
         /// Returns the next request's number of entries, commit index and delay.
-        async fn sends(&mut self) -> (usize, u64, Duration) {
+        async fn next_sent(&mut self) -> (usize, u64, Duration) {
             let begun = Instant::now();
             let request = self.sent.next().await.expect("there is one");
             (request.entries.len(), request.leader_commit.map_or(0, |id| id.index), begun.elapsed())
@@ -212,53 +216,57 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn without_load_a_commit_is_told_with_what_follows_at_once_or_by_itself_a_moment_later() {
-        let mut leader = Leader::after(5).await;
+    async fn reports_commits_promptly_without_load() {
+        let mut leader = PacedTestLeader::after(5).await;
         leader.committed.store(999, Ordering::Relaxed);
-        assert_eq!(leader.asks(106, 0, 106).asks(106, 1, 106).sends().await, (1, 106, AT_ONCE));
-        assert_eq!(leader.asks(107, 0, 107).sends().await, (0, 107, MOMENT));
+        assert_eq!(leader.submit(106, 0, 106).submit(106, 1, 106).next_sent().await, (1, 106, NO_DELAY));
+        assert_eq!(leader.submit(107, 0, 107).next_sent().await, (0, 107, PIGGYBACK_DELAY));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_needed_gets_entries_at_once_and_commits_now_and_then() {
-        let mut leader = Leader::after(100).await;
-        assert_eq!(leader.asks(106, 0, 106).asks(106, 1, 106).sends().await, (1, 105, AT_ONCE));
+    async fn delays_only_commits_for_a_quorum_follower() {
+        let mut leader = PacedTestLeader::after(100).await;
+        assert_eq!(leader.submit(106, 0, 106).submit(106, 1, 106).next_sent().await, (1, 105, NO_DELAY));
         sleep(COMMIT_LAG).await;
-        assert_eq!(leader.asks(107, 1, 107).sends().await, (1, 107, AT_ONCE));
-        assert_eq!(leader.asks(108, 0, 108).sends().await, (0, 108, COMMIT_LAG), "before a pause");
-        assert_eq!(leader.asks(108, 1, 109).sends().await, (1, 109, AT_ONCE), "nothing follows this one");
-        leader.asks(109, 0, 109).requests = mpsc::unbounded_channel().0;
-        assert_eq!(leader.sends().await, (0, 109, AT_ONCE), "the last of its stream");
+        assert_eq!(leader.submit(107, 1, 107).next_sent().await, (1, 107, NO_DELAY));
+        assert_eq!(leader.submit(108, 0, 108).next_sent().await, (0, 108, COMMIT_LAG), "before a pause");
+        assert_eq!(leader.submit(108, 1, 109).next_sent().await, (1, 109, NO_DELAY), "nothing follows this one");
+        leader.submit(109, 0, 109).requests = mpsc::unbounded_channel().0;
+        assert_eq!(leader.next_sent().await, (0, 109, NO_DELAY), "the last of its stream");
         assert!(leader.sent.next().await.is_none());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_was_not_needed_waits_until_it_is() {
-        let mut leader = Leader::after(100).await;
+    async fn delays_entries_until_the_quorum_needs_the_follower() {
+        let mut leader = PacedTestLeader::after(100).await;
         leader.committed.store(106, Ordering::Relaxed);
-        assert_eq!(leader.asks(106, 1, 106).sends().await, (1, 105, ENTRIES_LAG));
-        assert_eq!(leader.asks(107, 1, 106).sends().await, (1, 105, AT_ONCE), "107 was not committed without it");
+        assert_eq!(leader.submit(106, 1, 106).next_sent().await, (1, 105, ENTRIES_LAG));
+        assert_eq!(
+            leader.submit(107, 1, 106).next_sent().await,
+            (1, 105, NO_DELAY),
+            "107 was not committed without it"
+        );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_catches_up_does_not_wait() {
-        let mut leader = Leader::after(100).await;
+    async fn does_not_delay_a_lagging_follower() {
+        let mut leader = PacedTestLeader::after(100).await;
         leader.committed.store(999, Ordering::Relaxed);
-        leader.asks(106, 300, 999).sends().await;
-        assert_eq!(leader.asks(406, 300, 999).sends().await, (300, 999, AT_ONCE));
+        leader.submit(106, 300, 999).next_sent().await;
+        assert_eq!(leader.submit(406, 300, 999).next_sent().await, (300, 999, NO_DELAY));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nothing_is_kept_from_a_follower_while_it_serves_reads() {
-        let mut leader = Leader::after(100).await;
+    async fn does_not_delay_a_follower_that_serves_reads() {
+        let mut leader = PacedTestLeader::after(100).await;
         leader.committed.store(999, Ordering::Relaxed);
-        leader.pacing.note_read(NodeId(4));
-        assert_eq!(leader.asks(106, 1, 106).sends().now_or_never(), None);
-        leader.pacing.note_read(FOLLOWER);
-        assert_eq!(leader.sends().await, (1, 106, AT_ONCE));
-        assert_eq!(leader.asks(107, 0, 107).sends().await, (0, 107, MOMENT));
-        sleep(SERVES).await;
-        leader.asks(107, 100, 207).sends().await;
-        assert_eq!(leader.asks(207, 1, 208).sends().await, (1, 208, ENTRIES_LAG));
+        leader.pacer.record_read(NodeId(4));
+        assert_eq!(leader.submit(106, 1, 106).next_sent().now_or_never(), None);
+        leader.pacer.record_read(FOLLOWER);
+        assert_eq!(leader.next_sent().await, (1, 106, NO_DELAY));
+        assert_eq!(leader.submit(107, 0, 107).next_sent().await, (0, 107, PIGGYBACK_DELAY));
+        sleep(READER_WINDOW).await;
+        leader.submit(107, 100, 207).next_sent().await;
+        assert_eq!(leader.submit(207, 1, 208).next_sent().await, (1, 208, ENTRIES_LAG));
     }
 }

@@ -17,43 +17,43 @@ use hyper::service::service_fn;
 use tokio_util::sync::CancellationToken;
 
 use super::channel::PATH;
-use super::client::{CLUSTER, FROM, GENERATION, SPOKEN, TO};
-use super::responses::{Answers, Served};
-use super::{Arrived, Call, Inbound, check_protocol};
+use super::client::{CLUSTER, FROM, GENERATION, PROTOCOL_HEADER, TO};
+use super::responses::{CallFuture, ChannelResponseBody};
+use super::{IncomingCall, PeerCallHandler, PeerCallKind, check_protocol};
 use ringmaster_domain::{ClusterId, NodeId};
-use ringmaster_listener::{Arriving, Gate, Socket, Tls, serve_on};
+use ringmaster_listener::{ConnectionLimiter, ListenSocket, ListenerTls, TimedRequestBody, serve_on};
 use ringmaster_platform::task;
-use ringmaster_trust::{Credentials, Identity, Proven};
+use ringmaster_trust::{AuthenticatedPeer, MemberCredentials, MemberIdentity};
 use ringmaster_types::Generation;
 
 /// The path prefix of all calls between directory nodes.
 const PREFIX: &str = "/peer/";
 
-struct Server {
-    credentials: Credentials,
+struct PeerServer {
+    credentials: MemberCredentials,
     node: NodeId,
-    inbound: Arc<dyn Inbound>,
-    others: Option<Arc<dyn MemberCalls>>,
+    handler: Arc<dyn PeerCallHandler>,
+    member_handler: Option<Arc<dyn MemberRequestHandler>>,
 }
 
 /// The node that has opened a channel.
-struct Caller {
-    proven: Proven,
+struct ChannelCaller {
+    peer: AuthenticatedPeer,
     node: NodeId,
     cluster: Option<ClusterId>,
     generation: Generation,
 }
 
 /// The body of a response at the peer port.
-pub type AnswerBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
+pub type MemberResponseBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 
 /// Handles requests at the peer port other than calls between directory nodes. If the caller has a trusted certificate,
 /// the request's extensions contain its [`AuthenticatedPeer`].
-pub trait MemberCalls: Send + Sync + 'static {
-    fn answer(&self, request: Request<Arriving>) -> BoxFuture<'static, Response<AnswerBody>>;
+pub trait MemberRequestHandler: Send + Sync + 'static {
+    fn answer(&self, request: Request<TimedRequestBody>) -> BoxFuture<'static, Response<MemberResponseBody>>;
 }
 
-impl fmt::Debug for dyn MemberCalls {
+impl fmt::Debug for dyn MemberRequestHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("MemberCalls")
     }
@@ -64,39 +64,40 @@ impl fmt::Debug for dyn MemberCalls {
 /// # Errors
 /// When the socket cannot be used or TLS cannot be set up.
 pub(crate) fn start(
-    (socket, gate): (Socket, Gate),
-    credentials: Credentials,
+    (socket, limiter): (ListenSocket, ConnectionLimiter),
+    credentials: MemberCredentials,
     node: NodeId,
-    inbound: Arc<dyn Inbound>,
-    others: Option<Arc<dyn MemberCalls>>,
+    handler: Arc<dyn PeerCallHandler>,
+    member_handler: Option<Arc<dyn MemberRequestHandler>>,
 ) -> anyhow::Result<()> {
     let socket = socket.on_this_runtime().context("cannot use the peer listener")?;
-    let tls = Tls::members(&credentials, true)?;
-    let server = Arc::new(Server { credentials, node, inbound, others });
+    let tls = ListenerTls::members(&credentials, true)?;
+    let server = Arc::new(PeerServer { credentials, node, handler, member_handler });
     let service = service_fn(move |request| {
         let server = Arc::clone(&server);
-        async move { Ok::<_, Infallible>(server.answer(request).await) }
+        async move { Ok::<_, Infallible>(server.handle(request).await) }
     });
     // The server ends with the runtime, without waiting for requests in flight.
     let never = CancellationToken::new();
-    task::spawn(serve_on(socket, gate, Some(tls), service, never, Duration::ZERO));
+    task::spawn(serve_on(socket, limiter, Some(tls), service, never, Duration::ZERO));
     Ok(())
 }
 
-impl Server {
-    async fn answer(self: Arc<Self>, mut request: Request<Arriving>) -> Response<AnswerBody> {
-        if request.extensions().get::<Proven>().is_some_and(|proven| !self.credentials.believes(proven)) {
+impl PeerServer {
+    async fn handle(self: Arc<Self>, mut request: Request<TimedRequestBody>) -> Response<MemberResponseBody> {
+        if request.extensions().get::<AuthenticatedPeer>().is_some_and(|peer| !self.credentials.believes(peer)) {
             // The certificate's CA was retired after this connection was opened.
-            request.extensions_mut().remove::<Proven>();
+            request.extensions_mut().remove::<AuthenticatedPeer>();
         }
-        if let Some(others) = self.others.as_ref().filter(|_| !request.uri().path().starts_with(PREFIX)) {
-            return others.answer(request).await;
+        if let Some(member_handler) = self.member_handler.as_ref().filter(|_| !request.uri().path().starts_with(PREFIX))
+        {
+            return member_handler.answer(request).await;
         }
         let body = |bytes| Full::new(bytes).map_err(|never| match never {}).boxed_unsync();
         match self.caller(&request) {
             Ok(caller) => {
                 let serve = move |kind, body| self.serve(&caller, kind, body);
-                Response::new(Answers::new(request.into_body(), serve).boxed_unsync())
+                Response::new(ChannelResponseBody::new(request.into_body(), serve).boxed_unsync())
             }
             Err((status, text)) => {
                 let mut response = Response::new(body(Bytes::from(text)));
@@ -106,14 +107,14 @@ impl Server {
         }
     }
 
-    fn serve(&self, caller: &Caller, kind: u8, body: Bytes) -> Served {
-        if !self.credentials.believes(&caller.proven) {
+    fn serve(&self, caller: &ChannelCaller, kind: u8, body: Bytes) -> CallFuture {
+        if !self.credentials.believes(&caller.peer) {
             return Box::pin(err("the caller's certificate was issued by a retired CA".to_owned()));
         }
-        match Call::ALL.into_iter().find(|call| *call as u8 == kind) {
+        match PeerCallKind::ALL.into_iter().find(|call| *call as u8 == kind) {
             Some(call) => {
-                let Caller { node: from, cluster, generation, .. } = *caller;
-                self.inbound.serve(Arrived { from, cluster, generation, call, body })
+                let ChannelCaller { node: from, cluster, generation, .. } = *caller;
+                self.handler.serve(IncomingCall { from, cluster, generation, call, body })
             }
             None => Box::pin(err(format!(
                 "node {} does not support the call {kind}: it may run a different release",
@@ -122,15 +123,17 @@ impl Server {
         }
     }
 
-    fn caller(&self, request: &Request<Arriving>) -> Result<Caller, (StatusCode, String)> {
+    fn caller(&self, request: &Request<TimedRequestBody>) -> Result<ChannelCaller, (StatusCode, String)> {
         let bad = |text: &str| (StatusCode::BAD_REQUEST, text.to_owned());
         let headers = request.headers();
-        let Some(proven @ &Proven { identity: Identity::Directory(caller), .. }) = request.extensions().get() else {
+        let Some(peer @ &AuthenticatedPeer { identity: MemberIdentity::Directory(caller), .. }) =
+            request.extensions().get()
+        else {
             let text = "this call requires the certificate of a directory node".to_owned();
             return Err((StatusCode::FORBIDDEN, text));
         };
-        let spoken = number(headers, SPOKEN).ok_or_else(|| bad("the call has no protocol version"))?;
-        check_protocol(spoken).map_err(|text| (StatusCode::HTTP_VERSION_NOT_SUPPORTED, text))?;
+        let version = number(headers, PROTOCOL_HEADER).ok_or_else(|| bad("the call has no protocol version"))?;
+        check_protocol(version).map_err(|text| (StatusCode::HTTP_VERSION_NOT_SUPPORTED, text))?;
         let path = request.uri().path();
         if path != PATH || request.method() != Method::POST {
             let text = format!("node {} does not support the call {path}: it may run a different release", self.node);
@@ -154,7 +157,7 @@ impl Server {
             Some(text) => Generation::parse(text).ok_or_else(|| bad("the call's generation is malformed"))?,
             None => Generation::ORIGINAL,
         };
-        Ok(Caller { proven: proven.clone(), node: caller, cluster, generation })
+        Ok(ChannelCaller { peer: peer.clone(), node: caller, cluster, generation })
     }
 }
 

@@ -10,18 +10,18 @@ use tokio::time::{Instant, sleep};
 
 use crate::error::ApiResult;
 use crate::hooks::tuned_delay;
-use crate::node::{App, Node};
-use crate::placement::allocator::leads;
+use crate::node::{DirectoryNode, SharedNode};
+use crate::placement::allocator::is_leader;
 use ringmaster_consensus::QueryKind;
-use ringmaster_domain::health::{self, Measurement, RedundancyReport, Scan, ScanPage};
+use ringmaster_domain::health::{self, RedundancyMeasurement, RedundancyReport, RedundancyScan, RedundancyScanPage};
 use ringmaster_domain::rows::SweepKind;
-use ringmaster_domain::simulation::Bug;
+use ringmaster_domain::simulation::HealthBug;
 use ringmaster_domain::{Fault, ReadStore, command, query};
 
 /// How often the last measurement is checked against the state.
 const TICK: Duration = Duration::from_millis(500);
-/// The pause after a page, as a multiple of the time that the page took. A scan uses half of one core while the health is
-/// unknown, and otherwise a twentieth.
+/// The pause after a page, as a multiple of the time that the page took. A scan uses half of one core while the health
+/// is unknown, and otherwise a twentieth.
 const URGENT_PAUSE: u32 = 1;
 const ROUTINE_PAUSE: u32 = 19;
 /// A page that waited for a stalled disk must not delay the next one many times as long.
@@ -35,9 +35,10 @@ fn routine_interval() -> Duration {
 }
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: App) {
+pub(crate) async fn run(node: SharedNode) {
     let now = Instant::now();
-    let mut audit = Audit { node, scanned_index: None, next_scan: now, next_sweep: now, sweep_delay: RETRY_DELAY };
+    let mut audit =
+        RedundancyAudit { node, scanned_index: None, next_scan: now, next_sweep: now, sweep_delay: RETRY_DELAY };
     let mut is_failing = false;
     loop {
         let result = audit.step().await;
@@ -52,8 +53,8 @@ pub(crate) async fn run(node: App) {
     }
 }
 
-struct Audit {
-    node: App,
+struct RedundancyAudit {
+    node: SharedNode,
     /// The last applied log entry when the latest scan began.
     scanned_index: Option<u64>,
     next_scan: Instant,
@@ -62,7 +63,7 @@ struct Audit {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Validity {
+enum MeasurementValidity {
     /// There is no measurement for the present conditions.
     Outdated,
     /// Any log entry may change the figures.
@@ -70,13 +71,13 @@ enum Validity {
     Stable,
 }
 
-impl Audit {
+impl RedundancyAudit {
     async fn step(&mut self) -> ApiResult<()> {
         let applied = self.node.handle().status().applied_index;
         let is_due = match self.validity().await? {
-            Validity::Outdated => true,
-            Validity::Volatile if applied != self.scanned_index => true,
-            Validity::Volatile | Validity::Stable => Instant::now() >= self.next_scan,
+            MeasurementValidity::Outdated => true,
+            MeasurementValidity::Volatile if applied != self.scanned_index => true,
+            MeasurementValidity::Volatile | MeasurementValidity::Stable => Instant::now() >= self.next_scan,
         };
         if is_due {
             let measurement = self.scan().await?;
@@ -86,27 +87,30 @@ impl Audit {
         self.queue_findings().await
     }
 
-    async fn validity(&self) -> ApiResult<Validity> {
-        let Some(last) = self.node.last_measurement() else { return Ok(Validity::Outdated) };
+    async fn validity(&self) -> ApiResult<MeasurementValidity> {
+        let Some(last) = self.node.last_measurement() else { return Ok(MeasurementValidity::Outdated) };
         let read = self.node.handle().read_local_as(QueryKind::Job, move |store| {
             Ok(match (last.report_at(store)?.is_current, last.is_volatile(store)?) {
-                (false, _) => Validity::Outdated,
-                (true, true) => Validity::Volatile,
-                (true, false) => Validity::Stable,
+                (false, _) => MeasurementValidity::Outdated,
+                (true, true) => MeasurementValidity::Volatile,
+                (true, false) => MeasurementValidity::Stable,
             })
         });
         Ok(read.await?)
     }
 
-    async fn scan(&self) -> ApiResult<Measurement> {
-        let (mut scan, mut is_urgent) = (Scan::default(), false);
+    async fn scan(&self) -> ApiResult<RedundancyMeasurement> {
+        let (mut scan, mut is_urgent) = (RedundancyScan::default(), false);
         loop {
             let (began, from, rows) = (Instant::now(), scan.position(), health::page_rows());
-            let page = self.node.handle().read_local_as(QueryKind::Job, move |store| ScanPage::read(store, from, rows));
+            let page = self
+                .node
+                .handle()
+                .read_local_as(QueryKind::Job, move |store| RedundancyScanPage::read(store, from, rows));
             if let Some(measurement) = scan.add(page.await?) {
                 return Ok(measurement);
             }
-            is_urgent = is_urgent || self.validity().await? == Validity::Outdated;
+            is_urgent = is_urgent || self.validity().await? == MeasurementValidity::Outdated;
             sleep(MAX_PAUSE.min(began.elapsed() * if is_urgent { URGENT_PAUSE } else { ROUTINE_PAUSE })).await;
         }
     }
@@ -117,7 +121,10 @@ impl Audit {
             (self.next_sweep, self.sweep_delay) = (Instant::now(), RETRY_DELAY);
             return Ok(());
         }
-        if !leads(self.node.handle()) || Instant::now() < self.next_sweep || Bug::NoRedundancyAudit.is_injected() {
+        if !is_leader(self.node.handle())
+            || Instant::now() < self.next_sweep
+            || HealthBug::NoRedundancyAudit.is_injected()
+        {
             return Ok(());
         }
         let kind = SweepKind::Copies;
@@ -136,8 +143,8 @@ impl Audit {
     }
 }
 
-impl Node {
-    fn last_measurement(&self) -> Option<Arc<Measurement>> {
+impl DirectoryNode {
+    fn last_measurement(&self) -> Option<Arc<RedundancyMeasurement>> {
         self.measurement.borrow().clone()
     }
 

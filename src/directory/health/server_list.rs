@@ -34,7 +34,7 @@ impl ServerList {
 
 impl ServerListCache {
     /// Replaces the cached list if `servers` differs from it.
-    pub(crate) fn note(&self, servers: &[Server]) {
+    pub(crate) fn update(&self, servers: &[Server]) {
         let entries = entries(servers);
         let mut list = self.list.lock();
         if list.revision == 0 || list.entries != entries {
@@ -72,17 +72,17 @@ mod tests {
     use ringmaster_domain::{ClusterTime, Epoch, ServerId, ServerUuid};
 
     #[test]
-    fn the_revision_changes_with_the_addresses_and_with_nothing_else() {
+    fn revision_depends_only_on_addresses() {
         let latest = ServerListCache::default();
         assert_eq!(latest.list().revision, 0);
         let mut servers = vec![Server::new(ServerId(1), ServerUuid(1), ClusterTime(1))];
-        latest.note(&servers);
+        latest.update(&servers);
         let first = latest.list();
         servers[0].bytes = 7;
-        latest.note(&servers);
+        latest.update(&servers);
         assert!(Arc::ptr_eq(&first, &latest.list()), "what it holds is not in the list");
         servers[0].epoch = Epoch(2);
-        latest.note(&servers);
+        latest.update(&servers);
         assert_ne!(first.revision, latest.list().revision);
         assert_eq!(ServerList::of(&servers), *latest.list(), "the same at every node");
     }

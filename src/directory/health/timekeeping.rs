@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! every two seconds, at first more often: ask each other node for its wall clock
-//!     the cluster's time is the median of all clocks, this one among them
+//!     cluster time is the median of all clocks, including this node's
 //! ```
 //!
 //! Signed tokens that pass between machines expire by this time, so a wrong clock does not invalidate them. Every node
@@ -14,8 +14,8 @@
 
 use std::time::Duration;
 
-use crate::membership::peers::{PeerCall, PeerReply, ask};
-use crate::node::App;
+use crate::membership::peers::{PeerCall, PeerReply, call_node};
+use crate::node::SharedNode;
 use ringmaster_domain::NodeId;
 use ringmaster_platform::clock::SharedClock;
 
@@ -28,15 +28,15 @@ const EAGER_INTERVAL: Duration = Duration::from_millis(100);
 /// is only a fallback for when the third node stays down.
 const EAGER_ROUNDS: u32 = 20;
 /// A slower response is too imprecise to measure an offset.
-const PATIENCE: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs the first round, so that a restarting node does not begin with a wrong clock.
-pub(crate) async fn first(node: &App) {
+pub(crate) async fn sync_at_startup(node: &SharedNode) {
     round(node, false).await;
 }
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: App) {
+pub(crate) async fn run(node: SharedNode) {
     let mut rounds = 0;
     loop {
         let eager = node.clock.told_ms().is_none() && rounds < EAGER_ROUNDS;
@@ -47,27 +47,28 @@ pub(crate) async fn run(node: App) {
 }
 
 /// Polls the other nodes. The agreed time is first set once all of them have responded, or if `force` is true.
-async fn round(node: &App, anyhow: bool) {
+async fn round(node: &SharedNode, force: bool) {
     let members: Vec<NodeId> = node.handle().status().members.iter().map(|member| member.id).collect();
     let others = members.iter().copied().filter(|id| *id != node.node_id);
-    let asked = futures_util::future::join_all(others.map(|id| async move { (id, ahead(node, id).await) })).await;
-    let complete = node.clocks.learn(&members, node.node_id, asked);
-    if complete || anyhow || node.clock.told_ms().is_some() {
-        node.clock.agree(node.clocks.agree(), "the other directory nodes");
+    let offsets =
+        futures_util::future::join_all(others.map(|id| async move { (id, measure_offset(node, id).await) })).await;
+    let complete = node.clocks.record_offsets(&members, node.node_id, offsets);
+    if complete || force || node.clock.told_ms().is_some() {
+        node.clock.agree(node.clocks.agreed_offset(), "the other directory nodes");
     }
 }
 
 /// How many milliseconds the clock of `other` is ahead of this node's.
-async fn ahead(node: &App, other: NodeId) -> Option<i64> {
-    let asked_at = node.clock.monotonic();
-    let answer = tokio::time::timeout(PATIENCE, ask(node.handle(), other, &PeerCall::Time)).await;
-    let Ok(Ok(PeerReply::Time { wall_ms })) = answer else { return None };
-    let way = node.clock.monotonic().saturating_sub(asked_at) / 2;
-    Some(signed(wall_ms).saturating_add(signed(way.as_millis())).saturating_sub(signed(node.clock.wall_ms())))
+async fn measure_offset(node: &SharedNode, other: NodeId) -> Option<i64> {
+    let sent_at = node.clock.monotonic();
+    let response = tokio::time::timeout(RESPONSE_TIMEOUT, call_node(node.handle(), other, &PeerCall::Time)).await;
+    let Ok(Ok(PeerReply::Time { wall_ms })) = response else { return None };
+    let one_way_delay = node.clock.monotonic().saturating_sub(sent_at) / 2;
+    Some(signed(wall_ms).saturating_add(signed(one_way_delay.as_millis())).saturating_sub(signed(node.clock.wall_ms())))
 }
 
 /// The reply to `PeerCall::Time`.
-pub(crate) fn told(clock: &SharedClock) -> PeerReply {
+pub(crate) fn time_reply(clock: &SharedClock) -> PeerReply {
     PeerReply::Time { wall_ms: clock.wall_ms() }
 }
 

@@ -1,13 +1,13 @@
 //! Authenticates a calling file server by the key in its certificate.
 
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
+use crate::node::SharedNode;
 use ringmaster_domain::{PublicKey, ReadStore, ServerUuid, query};
 use ringmaster_protocol::problem::Code;
 
 /// A calling file server. Every call checks that its key is registered.
-pub struct FileServer {
-    pub(super) node: App,
+pub struct FileServerCaller {
+    pub(super) node: SharedNode,
     uuid: ServerUuid,
     key: PublicKey,
     /// Its `server.machine`; empty if it sent none.
@@ -18,8 +18,8 @@ pub struct FileServer {
     pub(super) load: Option<u8>,
 }
 
-impl FileServer {
-    pub const fn new(node: App, uuid: ServerUuid, key: PublicKey) -> Self {
+impl FileServerCaller {
+    pub const fn new(node: SharedNode, uuid: ServerUuid, key: PublicKey) -> Self {
         Self { node, uuid, key, machine: String::new(), disk: None, load: None }
     }
 
@@ -40,19 +40,19 @@ impl FileServer {
 
     /// Checks that the caller is the server `claimed_uuid` and that its key is registered. Removing the server or
     /// replacing its key revokes access at once.
-    pub(super) async fn is_known(&self, speaks_for: ServerUuid) -> ApiResult<()> {
-        if speaks_for != self.uuid {
+    pub(super) async fn authenticate(&self, claimed_uuid: ServerUuid) -> ApiResult<()> {
+        if claimed_uuid != self.uuid {
             let detail = format!(
-                "the certificate belongs to the file server with UUID {}, but the request is for {speaks_for}: each \
+                "the certificate belongs to the file server with UUID {}, but the request is for {claimed_uuid}: each \
                  file server needs its own data directory",
                 self.uuid
             );
             return Err(ApiError::new(Code::Forbidden, detail));
         }
         let (uuid, handle) = (self.uuid, self.node.handle());
-        let look = move |store: &dyn ReadStore| query::member_key(store, uuid);
+        let read_key = move |store: &dyn ReadStore| query::member_key(store, uuid);
         // The local state may lack a server that has just joined, so fall back to a linearizable read.
-        if handle.read_local(look).await? == Some(self.key) || handle.read(look).await? == Some(self.key) {
+        if handle.read_local(read_key).await? == Some(self.key) || handle.read(read_key).await? == Some(self.key) {
             return Ok(());
         }
         Err(ApiError::new(

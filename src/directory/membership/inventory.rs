@@ -6,50 +6,50 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
 
-use super::FileServer;
+use super::FileServerCaller;
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
 use crate::hooks::tuned_count;
-use crate::node::App;
+use crate::node::SharedNode;
 use crate::repair::adoption;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_consensus::QueryKind;
-use ringmaster_domain::command::Orphan;
-use ringmaster_domain::query::{self, BlobRange, Held, HeldCopy, Missing, Reporter};
+use ringmaster_domain::command::OrphanCopy;
+use ringmaster_domain::query::{self, BlobRange, InventoryReporter, MissingCopies, ReportedBlob, ReportedCopy};
 use ringmaster_domain::{BlobId, CopyAt, CopySum, ExtentAt, ServerId, safe_mode};
 use ringmaster_platform::task;
 use ringmaster_protocol::blob::MAX_INVENTORY_ITEMS;
-use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
+use ringmaster_protocol::inventory::{InventoryReport, InventoryResponse, InventorySum, InventorySumResponse};
 use ringmaster_protocol::problem::Code;
 
 /// Copies that one read compares.
 const WINDOW: usize = 1_000;
 /// The most windows compared per report. The server is asked to report the remainder again.
-const WINDOWS: usize = 10;
+const MAX_WINDOWS: usize = 10;
 /// The most copies whose existence is checked concurrently.
-const ASKED_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_CHECKS: usize = 16;
 /// How long one report may spend on stray copies: a third of the time that the file server waits for the response.
 const STRAY_BUDGET: Duration = Duration::from_secs(10);
 
-impl FileServer {
-    /// Compares the sum of what the server holds in a range with that of the records. The read is linearizable, because a
-    /// node that lags behind would agree with a server that has lost its newest copies.
+impl FileServerCaller {
+    /// Compares the sum of what the server holds in a range with that of the records. The read is linearizable, because
+    /// a node that lags behind would agree with a server that has lost its newest copies.
     ///
     /// # Errors
     /// When the server is not known, or there is no leader.
-    pub async fn compare(&self, sum: InventorySum) -> ApiResult<InventoryAgreement> {
-        let reporter = Reporter { server_id: sum.server_id, epoch: sum.epoch };
+    pub async fn compare(&self, sum: InventorySum) -> ApiResult<InventorySumResponse> {
+        let reporter = InventoryReporter { server_id: sum.server_id, epoch: sum.epoch };
         let range = BlobRange { after: sum.after, through: sum.through };
         let held = CopySum { copies: sum.copies, sum: sum.sum };
         let compared = self.node.handle().read_as(QueryKind::Listing, move |store| {
             let server = query::server(store, reporter.server_id)?;
-            Ok((server, query::agrees(store, reporter, range, held)?))
+            Ok((server, query::inventory_matches(store, reporter, range, held)?))
         });
         let (server, agrees) = compared.await?;
         let agrees = agrees?;
         let server = server.ok_or_else(|| ApiError::internal("the reporting file server has no record"))?;
-        self.is_known(server.uuid).await?;
-        Ok(InventoryAgreement { agrees })
+        self.authenticate(server.uuid).await?;
+        Ok(InventorySumResponse { agrees })
     }
 
     /// Compares what the server holds with the records.
@@ -59,79 +59,86 @@ impl FileServer {
     ///
     /// # Errors
     /// When the server is unknown or the report is invalid.
-    pub async fn inventory(&self, report: &InventoryReport) -> ApiResult<InventoryAnswer> {
+    pub async fn inventory(&self, report: &InventoryReport) -> ApiResult<InventoryResponse> {
         let node = &self.node;
         let (range, held) = read_report(report)?;
-        let reporter = Reporter { server_id: report.server_id, epoch: report.epoch };
+        let reporter = InventoryReporter { server_id: report.server_id, epoch: report.epoch };
         let items = held.clone();
-        let judged = node.handle().read_as(QueryKind::Listing, move |store| {
+        let read = node.handle().read_as(QueryKind::Listing, move |store| {
             let server = query::server(store, reporter.server_id)?;
             Ok((server, query::surplus(store, reporter, &items)?))
         });
-        let (server, surplus) = judged.await?;
+        let (server, surplus) = read.await?;
         let surplus = surplus?;
         let server = server.ok_or_else(|| ApiError::internal("the reporting file server has no record"))?;
-        self.is_known(server.uuid).await?;
-        let Unnamed { orphans, strays } = classify(node, report, surplus.orphans).await?;
+        self.authenticate(server.uuid).await?;
+        let UnreferencedCopies { orphans, strays } = classify(node, report, surplus.orphans).await?;
         let orphans = quarantine(node, report.server_id, &held, orphans).await?;
-        let mut owed = node.report_copies(&surplus.damaged).await?;
-        let cut_short = settle_strays(node, strays).await?;
-        let range = BlobRange { through: cut_short.or(range.through), ..range };
+        let mut reported = node.report_copies(&surplus.damaged).await?;
+        let stopped_at = settle_strays(node, strays).await?;
+        let range = BlobRange { through: stopped_at.or(range.through), ..range };
 
-        let mut left = Some(range);
+        let mut remaining = Some(range);
         let window = tuned_count("inventory window", WINDOW, 2..=24);
-        for _ in 0..tuned_count("windows of an inventory report", WINDOWS, 1..=10) {
-            let Some(range) = left else { break };
+        for _ in 0..tuned_count("windows of an inventory report", MAX_WINDOWS, 1..=10) {
+            let Some(range) = remaining else { break };
             let items = held.clone();
             let compared = node
                 .handle()
                 .read_local_as(QueryKind::Listing, move |store| query::missing(store, reporter, range, &items, window));
-            let Missing { copies, next } = compared.await??;
-            let asked = lacking(node, &address(&server), copies).await;
-            let lacks: Vec<CopyAt> =
-                asked.iter().filter(|(_, lacks)| *lacks == Some(true)).map(|(copy, _)| *copy).collect();
-            owed += node.report_copies(&lacks).await?;
-            if asked.iter().any(|(_, lacks)| lacks.is_none()) {
+            let MissingCopies { copies, next } = compared.await??;
+            let checks = check_missing(node, &address(&server), copies).await;
+            let missing: Vec<CopyAt> =
+                checks.iter().filter(|(_, missing)| *missing == Some(true)).map(|(copy, _)| *copy).collect();
+            reported += node.report_copies(&missing).await?;
+            if checks.iter().any(|(_, missing)| missing.is_none()) {
                 let detail = "cannot check whether a copy exists: report this part again";
                 return Err(ApiError::new(Code::Overloaded, detail));
             }
-            left = next.map(|after| BlobRange { after: Some(after), ..range });
+            remaining = next.map(|after| BlobRange { after: Some(after), ..range });
         }
-        Ok(InventoryAnswer { orphans, owed, next: left.and_then(|range| range.after).or(cut_short) })
+        Ok(InventoryResponse { orphans, owed: reported, next: remaining.and_then(|range| range.after).or(stopped_at) })
     }
 }
 
 /// Copies that no record names on their server.
 #[derive(Default)]
-struct Unnamed {
+struct UnreferencedCopies {
     /// No record names their blob anywhere.
-    orphans: Vec<Orphan>,
+    orphans: Vec<OrphanCopy>,
     /// A record names their blob on other servers.
     strays: Vec<(CopyAt, ExtentAt)>,
 }
 
-async fn classify(node: &App, report: &InventoryReport, copies: Vec<CopyAt>) -> ApiResult<Unnamed> {
+async fn classify(node: &SharedNode, report: &InventoryReport, copies: Vec<CopyAt>) -> ApiResult<UnreferencedCopies> {
     if copies.is_empty() {
-        return Ok(Unnamed::default());
+        return Ok(UnreferencedCopies::default());
     }
     let sizes: BTreeMap<BlobId, u64> = report.items.iter().map(|item| (item.blob_id, item.size)).collect();
     let classified = node.handle().read_local_as(QueryKind::Listing, move |store| {
-        let (servers, mut unnamed) = (query::servers(store)?, Unnamed::default());
+        let (servers, mut unreferenced) = (query::servers(store)?, UnreferencedCopies::default());
         for copy @ CopyAt { blob_id, copy_id, .. } in copies {
             match query::extent_of_blob(store, &servers, blob_id)? {
-                Some(at) => unnamed.strays.push((copy, at)),
-                None => {
-                    unnamed.orphans.push(Orphan { blob_id, copy_id, size: sizes.get(&blob_id).copied().unwrap_or(0) })
-                }
+                Some(at) => unreferenced.strays.push((copy, at)),
+                None => unreferenced.orphans.push(OrphanCopy {
+                    blob_id,
+                    copy_id,
+                    size: sizes.get(&blob_id).copied().unwrap_or(0),
+                }),
             }
         }
-        Ok(unnamed)
+        Ok(unreferenced)
     });
     Ok(classified.await?)
 }
 
 /// Quarantines `orphans`, and marks those that are older than this node's run. Returns how many were not listed yet.
-async fn quarantine(node: &App, server_id: ServerId, held: &[Held], orphans: Vec<Orphan>) -> ApiResult<u32> {
+async fn quarantine(
+    node: &SharedNode,
+    server_id: ServerId,
+    held: &[ReportedBlob],
+    orphans: Vec<OrphanCopy>,
+) -> ApiResult<u32> {
     let era = node.handle().read_local(|store| safe_mode::era(store)).await?;
     let run_ms = node.continuity.observe(&node.clock, era);
     let (recent, older): (Vec<_>, Vec<_>) = orphans.into_iter().partition(|orphan| {
@@ -145,7 +152,7 @@ async fn quarantine(node: &App, server_id: ServerId, held: &[Held], orphans: Vec
 /// Starts to adopt or condemn strays, in tasks that outlive the request because verifying a large copy takes long.
 ///
 /// If there is no time to start all of them, returns the last blob that was started.
-async fn settle_strays(node: &App, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult<Option<BlobId>> {
+async fn settle_strays(node: &SharedNode, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult<Option<BlobId>> {
     let deadline = Instant::now() + STRAY_BUDGET;
     let mut last = None;
     for (stray, at) in strays {
@@ -176,15 +183,15 @@ async fn settle_strays(node: &App, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult
 
 /// Asks the server whether each copy is really missing, since it may have been stored after the listing. `None` means
 /// that the check failed.
-async fn lacking(node: &App, at: &ServerAddress, copies: Vec<CopyAt>) -> Vec<(CopyAt, Option<bool>)> {
+async fn check_missing(node: &SharedNode, at: &ServerAddress, copies: Vec<CopyAt>) -> Vec<(CopyAt, Option<bool>)> {
     stream::iter(copies)
-        .map(async |copy| (copy, node.lacks(at, copy).await))
-        .buffer_unordered(ASKED_AT_ONCE)
+        .map(async |copy| (copy, node.is_copy_missing(at, copy).await))
+        .buffer_unordered(MAX_CONCURRENT_CHECKS)
         .collect()
         .await
 }
 
-fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<Held>)> {
+fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<ReportedBlob>)> {
     if report.items.len() > MAX_INVENTORY_ITEMS {
         return Err(ApiError::new(Code::TooLarge, "a report has at most 1,000 items: send it in parts"));
     }
@@ -195,11 +202,11 @@ fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<Held>)> {
             "the items of a report must be within its range and in ascending order of blob id",
         ));
     }
-    let held = report.items.iter().map(|item| Held {
+    let held = report.items.iter().map(|item| ReportedBlob {
         blob_id: item.blob_id,
-        // A copy dated far in the future was stored while the clock was wrong, and must not stay until that date. The age
-        // only spares uploads in flight a retry: the log orders their commits and the quarantine.
-        copy: item.copy.as_ref().map(|copy| HeldCopy {
+        // A copy dated far in the future was stored while the clock was wrong, and must not stay until that date. The
+        // age only spares uploads in flight a retry: the log orders their commits and the quarantine.
+        copy: item.copy.as_ref().map(|copy| ReportedCopy {
             copy_id: copy.copy_id,
             age_ms: report.now_wall_ms.abs_diff(copy.stored_at_wall_ms),
         }),
@@ -233,7 +240,7 @@ mod tests {
     fn items_are_in_order_and_in_their_range() {
         assert!(read_report(&report(None, None, &[])).is_ok());
         let (_, held) = read_report(&report(Some(1), Some(3), &[2, 3])).expect("a sound report");
-        assert_eq!(held[0].copy, Some(HeldCopy { copy_id: CopyId(1), age_ms: 30 }));
+        assert_eq!(held[0].copy, Some(ReportedCopy { copy_id: CopyId(1), age_ms: 30 }));
         for blobs in [&[1, 2][..], &[3, 4], &[3, 2], &[2, 2]] {
             assert!(read_report(&report(Some(1), Some(3), blobs)).is_err(), "{blobs:?}");
         }
@@ -242,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_from_the_future_is_as_old_as_its_date_is_wrong() {
+    fn future_timestamp_counts_as_age() {
         let early = InventoryReport { now_wall_ms: 60, ..report(None, None, &[2]) };
         let (_, held) = read_report(&early).expect("a sound report");
         assert_eq!(held[0].copy.expect("a copy").age_ms, 10);

@@ -4,38 +4,42 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
+use crate::node::SharedNode;
 use ringmaster_domain::{TokenId, command, query};
 use ringmaster_platform::hashing;
-use ringmaster_protocol::join::{JoinAnswer, JoinRequest, TokenError};
+use ringmaster_protocol::join::{JoinRequest, JoinResponse, JoinTokenError};
 use ringmaster_protocol::problem::Code;
-use ringmaster_trust::{Identity, Proven};
+use ringmaster_trust::{AuthenticatedPeer, MemberIdentity};
 
 /// A process has at most 64 disks. Without this limit, one server could fill the table of keys.
-const MAX_FURTHER_DISKS: u128 = 63;
+const MAX_EXTRA_DISKS: u128 = 63;
 
 /// Issues a certificate for a registered key, or for a new key with a join token. A certificate is useless without the
 /// private key, so a server can replace an expired one with the same call, whatever its clock says.
 ///
-/// One token admits all disks of a process: until it expires, the file server that has used it may bring further ones with it, by
-/// making this call with its own certificate (`caller`). For anybody else the token stays used up.
+/// One token admits all disks of a process: until it expires, the file server that has used it may bring further ones
+/// with it, by making this call with its own certificate (`caller`). For anybody else the token stays used up.
 ///
 /// # Errors
 /// When the key is not registered and the token does not admit it.
-pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> ApiResult<JoinAnswer> {
+pub async fn join(
+    node: &SharedNode,
+    request: JoinRequest,
+    caller: Option<AuthenticatedPeer>,
+) -> ApiResult<JoinResponse> {
     // The response contains the key that verifies capabilities, which derives from the data key.
-    node.secrets.is_open()?;
-    let (uuid, kept) = (asked.uuid, node.secrets.kept());
+    node.secrets.require_data_key()?;
+    let (uuid, secrets) = (request.uuid, node.secrets.current());
     let known = node.handle().read(move |store| query::member_key(store, uuid)).await?;
-    if known != Some(asked.key) {
-        let Some(token) = &asked.token else {
+    if known != Some(request.key) {
+        let Some(token) = &request.token else {
             return Err(ApiError::new(
                 Code::Forbidden,
                 "the key of this file server is not registered with the cluster: give it a join token in \
                  `cluster.join_token_file` (`ringmaster join-token`)",
             ));
         };
-        let token = token.verify(kept.ring.keys(), node.clock.agreed_ms()).map_err(refused)?;
+        let token = token.verify(secrets.ring.keys(), node.clock.agreed_ms()).map_err(token_error)?;
         if token.replaces.is_some_and(|replaced| replaced != uuid) {
             let detail = "this join token replaces the key of a different file server: create a token for this server";
             return Err(ApiError::new(Code::Forbidden, detail));
@@ -44,10 +48,10 @@ pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> Api
             token: token.id,
             ttl_ms: token.ends_ms.saturating_sub(node.clock.agreed_ms()).max(1),
             uuid,
-            key: asked.key,
+            key: request.key,
             replaces: token.replaces.is_some(),
         };
-        if let Some(Proven { identity: Identity::FileServer(sponsor), key, .. }) = caller
+        if let Some(AuthenticatedPeer { identity: MemberIdentity::FileServer(sponsor), key, .. }) = caller
             && sponsor != uuid
             && token.replaces.is_none()
             && node.handle().read(move |store| query::member_key(store, sponsor)).await? == Some(key)
@@ -58,29 +62,29 @@ pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> Api
         } else {
             node.command(command.into()).await?;
         }
-        tracing::info!(%uuid, key = %asked.key, token = %token.id, "a file server has joined");
+        tracing::info!(%uuid, key = %request.key, token = %token.id, "a file server has joined");
     }
-    let identity = Identity::FileServer(uuid);
-    let certificate = kept.authority().issue(identity, asked.key, node.clock.agreed_ms());
+    let identity = MemberIdentity::FileServer(uuid);
+    let certificate = secrets.signing_ca().issue(identity, request.key, node.clock.agreed_ms());
     let certificate = certificate.map_err(|error| ApiError::internal("cannot issue a certificate").because(error))?;
-    Ok(JoinAnswer {
+    Ok(JoinResponse {
         certificate: BASE64_STANDARD.encode(certificate),
-        authorities: kept.publics(),
-        capabilities: node.secrets.capabilities().public(),
+        authorities: secrets.ca_public_keys(),
+        capabilities: node.secrets.capability_key().public(),
         now_ms: node.clock.told_ms(),
     })
 }
 
 /// The index records one user for each token, so each further disk takes the first unused id that is derived from it.
-async fn admit_disk(node: &App, command: command::AdmitKey) -> ApiResult<()> {
+async fn admit_disk(node: &SharedNode, command: command::AdmitKey) -> ApiResult<()> {
     let numbered = |number| command::AdmitKey { token: token_for_disk(command.token, number), ..command.clone() };
-    for number in 1..MAX_FURTHER_DISKS {
+    for number in 1..MAX_EXTRA_DISKS {
         match node.command(numbered(number).into()).await {
             Err(error) if error.code == Code::Forbidden => {}
             result => return result,
         }
     }
-    node.command(numbered(MAX_FURTHER_DISKS).into()).await
+    node.command(numbered(MAX_EXTRA_DISKS).into()).await
 }
 
 fn token_for_disk(token: TokenId, number: u128) -> TokenId {
@@ -88,6 +92,6 @@ fn token_for_disk(token: TokenId, number: u128) -> TokenId {
     TokenId(u128::from_be_bytes(std::array::from_fn(|at| digest.0[at])))
 }
 
-fn refused(error: TokenError) -> ApiError {
+fn token_error(error: JoinTokenError) -> ApiError {
     ApiError::new(Code::Forbidden, error.to_string())
 }

@@ -1,11 +1,11 @@
 //! Tells an operator who knows only a node's HTTP URL where the node accepts members.
 
-use crate::node::App;
+use crate::node::SharedNode;
 use ringmaster_protocol::member_url;
 
 /// This node's peer URL, if `proof` was made with the cluster secret. Other clients do not learn internal addresses.
-pub fn member_url(node: &App, proof: &str) -> Option<String> {
-    if !node.secrets.kept().ring.keys().iter().any(|secret| member_url::is_proof(secret, proof)) {
+pub fn member_url(node: &SharedNode, proof: &str) -> Option<String> {
+    if !node.secrets.current().ring.keys().iter().any(|secret| member_url::is_proof(secret, proof)) {
         return None;
     }
     node.handle().status().members.into_iter().find(|member| member.id == node.node_id).map(|member| member.peer)

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::{ReachCall, ReachReply};
 use crate::placement::placer::message::{PlacerCall, PlacerReply};
-use crate::repair::deletion::{Deletion, Verdict};
-use crate::repair::progress::JobStatus;
+use crate::repair::deletion::{DeletionIntent, DeletionVerdict};
+use crate::repair::progress::RepairJobStatus;
 use crate::security::secrets::{SecretsCall, SecretsReply};
-use ringmaster_consensus::{AskError, Handle};
+use ringmaster_consensus::{ConsensusHandle, PeerRequestError};
 use ringmaster_domain::NodeId;
 
 /// The largest message, in bytes.
@@ -36,14 +36,14 @@ pub(crate) enum PeerCall {
     RoomWanted,
     Secrets(SecretsCall),
     /// Asks whether the node's own state allows a deletion.
-    ConfirmDeletion(Deletion),
+    ConfirmDeletion(DeletionIntent),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerReply {
     Placer(PlacerReply),
     Reach(ReachReply),
-    JobStatus(JobStatus),
+    JobStatus(RepairJobStatus),
     Time {
         wall_ms: u64,
     },
@@ -53,12 +53,12 @@ pub(crate) enum PeerReply {
     },
     Noted,
     Secrets(SecretsReply),
-    Verdict(Verdict),
+    Verdict(DeletionVerdict),
 }
 
 /// A message from a peer cannot be decoded.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum MessageError {
+pub(crate) enum PeerMessageError {
     #[error("a message of {0} bytes is too large")]
     TooLarge(usize),
     #[error("the other node uses a different protocol version: run the same release on both")]
@@ -75,13 +75,13 @@ pub(crate) fn encode(message: &impl Serialize) -> Bytes {
 
 /// # Errors
 /// When the message is too large, of another version, or malformed.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MessageError> {
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PeerMessageError> {
     if bytes.len() > MAX_BYTES {
-        return Err(MessageError::TooLarge(bytes.len()));
+        return Err(PeerMessageError::TooLarge(bytes.len()));
     }
-    let (version, message) = bytes.split_first().ok_or(MessageError::Version)?;
+    let (version, message) = bytes.split_first().ok_or(PeerMessageError::Version)?;
     if *version != VERSION {
-        return Err(MessageError::Version);
+        return Err(PeerMessageError::Version);
     }
     Ok(rmp_serde::from_slice(message)?)
 }
@@ -90,16 +90,20 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MessageErro
 ///
 /// # Errors
 /// When the node is unreachable or rejects the call.
-pub(crate) async fn ask(handle: &Handle, node: NodeId, call: &PeerCall) -> Result<PeerReply, AskError> {
+pub(crate) async fn call_node(
+    handle: &ConsensusHandle,
+    node: NodeId,
+    call: &PeerCall,
+) -> Result<PeerReply, PeerRequestError> {
     let reply = handle.ask(node, encode(call)).await?;
-    decode(&reply).map_err(|error| AskError::Refused { node, cause: error.to_string() })
+    decode(&reply).map_err(|error| PeerRequestError::Refused { node, cause: error.to_string() })
 }
 
 /// Sends a call to the leader and decodes the reply.
 ///
 /// # Errors
 /// When there is no leader, or the reply cannot be decoded.
-pub(crate) async fn ask_leader(handle: &Handle, call: &PeerCall) -> ApiResult<PeerReply> {
+pub(crate) async fn call_leader(handle: &ConsensusHandle, call: &PeerCall) -> ApiResult<PeerReply> {
     let reply = handle.ask_leader(encode(call)).await?;
     decode(&reply).map_err(ApiError::internal)
 }
@@ -107,19 +111,21 @@ pub(crate) async fn ask_leader(handle: &Handle, call: &PeerCall) -> ApiResult<Pe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::placement::placer::Wish;
-    use crate::placement::placer::message::{PlacementAnswer, PlacementRequest, Release, Renew, Target};
+    use crate::placement::placer::PlacementSpec;
+    use crate::placement::placer::message::{
+        PlacementRequest, PlacementResponse, PlacementTarget, ReleasePlacement, RenewPlacement,
+    };
     use ringmaster_client::blobs::ServerAddress;
     use ringmaster_domain::{BlobId, ClusterTime, Epoch, ServerId, ServerUuid};
     use ringmaster_testkit::fuzz::try_bytes;
 
     #[test]
-    fn messages_come_back_as_they_went() {
-        let wish = Wish { blob_id: BlobId(u128::MAX), size_hint: 7, excluded: [ServerId(3)].into() };
+    fn messages_round_trip() {
+        let spec = PlacementSpec { blob_id: BlobId(u128::MAX), size_hint: 7, excluded: [ServerId(3)].into() };
         for call in [
-            PeerCall::Placer(PlacerCall::Place(PlacementRequest::from(wish.clone()))),
-            PeerCall::Placer(PlacerCall::Renew(Renew { blob_id: BlobId(1) })),
-            PeerCall::Placer(PlacerCall::Release(Release { blob_id: BlobId(2) })),
+            PeerCall::Placer(PlacerCall::Place(PlacementRequest::from(spec.clone()))),
+            PeerCall::Placer(PlacerCall::Renew(RenewPlacement { blob_id: BlobId(1) })),
+            PeerCall::Placer(PlacerCall::Release(ReleasePlacement { blob_id: BlobId(2) })),
             PeerCall::Reach(ReachCall { server_id: ServerId(1), epoch: Epoch(2) }),
             PeerCall::Time,
             PeerCall::OldestRead,
@@ -128,14 +134,14 @@ mod tests {
         ] {
             assert_eq!(decode::<PeerCall>(&encode(&call)).expect("a call"), call);
         }
-        assert_eq!(Wish::from(PlacementRequest::from(wish.clone())), wish);
+        assert_eq!(PlacementSpec::from(PlacementRequest::from(spec.clone())), spec);
 
         let at =
             ServerAddress { server_id: ServerId(1), epoch: Epoch(2), uuid: ServerUuid(3), url: "https://a".to_owned() };
-        assert_eq!(ServerAddress::from(Target::from(&at)), at);
+        assert_eq!(ServerAddress::from(PlacementTarget::from(&at)), at);
         for reply in [
-            PeerReply::Placer(PlacerReply::Placement(PlacementAnswer::placed(&[at], ClusterTime(9)))),
-            PeerReply::Placer(PlacerReply::Placement(PlacementAnswer::Full)),
+            PeerReply::Placer(PlacerReply::Placement(PlacementResponse::placed(&[at], ClusterTime(9)))),
+            PeerReply::Placer(PlacerReply::Placement(PlacementResponse::Full)),
             PeerReply::Placer(PlacerReply::Known(true)),
             PeerReply::Placer(PlacerReply::NotLeader),
             PeerReply::Reach(ReachReply::Reached),
@@ -152,21 +158,21 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_is_refused() {
+    fn rejects_invalid_messages() {
         let call = encode(&PeerCall::Reach(ReachCall { server_id: ServerId(1), epoch: Epoch(2) }));
         let mut newer = call.to_vec();
         newer[0] = VERSION + 1;
-        assert!(matches!(decode::<PeerCall>(&newer), Err(MessageError::Version)));
-        assert!(matches!(decode::<PeerCall>(b""), Err(MessageError::Version)));
-        assert!(matches!(decode::<PeerCall>(&call[..call.len() - 1]), Err(MessageError::Malformed(_))));
-        assert!(matches!(decode::<PeerCall>(&vec![VERSION; MAX_BYTES + 1]), Err(MessageError::TooLarge(_))));
+        assert!(matches!(decode::<PeerCall>(&newer), Err(PeerMessageError::Version)));
+        assert!(matches!(decode::<PeerCall>(b""), Err(PeerMessageError::Version)));
+        assert!(matches!(decode::<PeerCall>(&call[..call.len() - 1]), Err(PeerMessageError::Malformed(_))));
+        assert!(matches!(decode::<PeerCall>(&vec![VERSION; MAX_BYTES + 1]), Err(PeerMessageError::TooLarge(_))));
     }
 
     #[test]
-    fn messages_that_are_bent() {
-        let placed = PlacementAnswer::Full;
+    fn fuzz_messages() {
+        let placed = PlacementResponse::Full;
         let valid = [
-            encode(&PeerCall::Placer(PlacerCall::Release(Release { blob_id: BlobId(2) }))),
+            encode(&PeerCall::Placer(PlacerCall::Release(ReleasePlacement { blob_id: BlobId(2) }))),
             encode(&PeerCall::Reach(ReachCall { server_id: ServerId(1), epoch: Epoch(2) })),
             encode(&PeerReply::Placer(PlacerReply::Placement(placed))),
             encode(&PeerReply::Reach(ReachReply::NotReached { cause: "refused".to_owned() })),

@@ -13,8 +13,8 @@ use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 use tower::ServiceExt;
 
-use ringmaster_consensus::{AnswerBody, MemberCalls};
-use ringmaster_listener::Arriving;
+use ringmaster_consensus::{MemberRequestHandler, MemberResponseBody};
+use ringmaster_listener::TimedRequestBody;
 use ringmaster_platform::task;
 
 /// Forwards members' requests to their router. Consensus starts listening before the router exists; until then requests
@@ -37,16 +37,16 @@ impl MembersPort {
     }
 }
 
-impl MemberCalls for MembersPort {
-    fn answer(&self, request: Request<Arriving>) -> BoxFuture<'static, Response<AnswerBody>> {
+impl MemberRequestHandler for MembersPort {
+    fn answer(&self, request: Request<TimedRequestBody>) -> BoxFuture<'static, Response<MemberResponseBody>> {
         let Some(router) = self.router.get().cloned() else {
             return Box::pin(async { status(StatusCode::SERVICE_UNAVAILABLE) });
         };
         // Abort the handler task when the connection closes.
         let _runtime = self.runtime.enter();
-        let answering = AbortOnDropHandle::new(task::spawn(router.oneshot(request)));
+        let handler = AbortOnDropHandle::new(task::spawn(router.oneshot(request)));
         Box::pin(async move {
-            match answering.await {
+            match handler.await {
                 Ok(Ok(response)) => response.map(boxed),
                 Ok(Err(never)) => match never {},
                 // The handler panicked, which is already logged.
@@ -56,11 +56,11 @@ impl MemberCalls for MembersPort {
     }
 }
 
-fn boxed(body: Body) -> AnswerBody {
+fn boxed(body: Body) -> MemberResponseBody {
     body.map_err(Into::into).boxed_unsync()
 }
 
-fn status(status: StatusCode) -> Response<AnswerBody> {
+fn status(status: StatusCode) -> Response<MemberResponseBody> {
     let mut response = Response::new(boxed(Body::empty()));
     *response.status_mut() = status;
     response

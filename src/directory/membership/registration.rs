@@ -2,64 +2,64 @@
 
 use std::time::Duration;
 
-use super::FileServer;
+use super::FileServerCaller;
 use crate::error::{ApiError, ApiResult};
 use crate::health::server_list::ServerList;
-use crate::node::{App, Node};
+use crate::node::{DirectoryNode, SharedNode};
 use crate::service::status;
-use ringmaster_domain::command::MAX_AWAITED_MS;
+use ringmaster_domain::command::MAX_RESTART_MS;
 use ringmaster_domain::query;
 use ringmaster_domain::rows::Server;
 use ringmaster_domain::{Command, Epoch, Outcome, Proposal, Schema, ServerUuid, command};
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
+use ringmaster_protocol::registration::{HeartbeatRequest, HeartbeatResponse, RegisterRequest, RegisterResponse};
 
 /// How long a file server may take to respond at its advertised address.
-const ANSWER_DEADLINE: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout at a previously recorded address, where usually nothing listens any more.
-const RECORDED_DEADLINE: Duration = Duration::from_secs(1);
+const OLD_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest url and zone, in bytes.
-const MAX_TEXT: usize = 1024;
+const MAX_TEXT_BYTES: usize = 1024;
 
-impl FileServer {
+impl FileServerCaller {
     /// Adds the server to the ring at its advertised address.
     ///
     /// # Errors
     /// When the server is unknown or unreachable, or another process has the same identity.
-    pub async fn register(&self, asked: RegisterRequest) -> ApiResult<RegisterAnswer> {
+    pub async fn register(&self, request: RegisterRequest) -> ApiResult<RegisterResponse> {
         let node = &self.node;
-        if asked.url.len() > MAX_TEXT || asked.zone.len() > MAX_TEXT {
+        if request.url.len() > MAX_TEXT_BYTES || request.zone.len() > MAX_TEXT_BYTES {
             return Err(ApiError::invalid(
                 "the URL and the zone are limited to 1,024 bytes: shorten server.advertise or server.zone",
             ));
         }
         // A retry cannot succeed, so use the error code that makes the file server stop.
-        self.is_known(asked.uuid).await.map_err(|error| match error.code {
+        self.authenticate(request.uuid).await.map_err(|error| match error.code {
             Code::Forbidden => ApiError::invalid(error.detail),
             _ => error,
         })?;
-        is_there(node, &asked).await?;
-        is_alone(node, &asked).await?;
-        is_reachable_by_all(node, &asked).await?;
+        check_address(node, &request).await?;
+        check_unique_identity(node, &request).await?;
+        check_reachable_by_all(node, &request).await?;
         let command = Command::RegisterServer(command::RegisterServer {
-            uuid: asked.uuid,
-            url: asked.url.clone(),
-            zone: asked.zone.clone(),
-            capacity: asked.capacity,
-            last: asked.last,
-            next: asked.next,
-            doubts: asked.doubts,
+            uuid: request.uuid,
+            url: request.url.clone(),
+            zone: request.zone.clone(),
+            capacity: request.capacity,
+            last: request.last,
+            next: request.next,
+            doubts: request.doubts,
         });
         let command = node.with_machine(command, &self.machine);
         let outcome = node.propose(Proposal::new(command)).await?;
         let Outcome::Server { server_id, epoch } = outcome else { return Err(ApiError::unexpected(&outcome)) };
-        tracing::info!(%server_id, %epoch, url = asked.url, zone = asked.zone, "file server registered");
+        tracing::info!(%server_id, %epoch, url = request.url, zone = request.zone, "file server registered");
         let cluster_id =
             node.handle().status().cluster_id.ok_or_else(|| ApiError::internal("the cluster has no id"))?;
         let ServerList { revision, entries } =
             ServerList::of(&node.handle().read(|store| query::servers(store)).await?);
-        Ok(RegisterAnswer {
+        Ok(RegisterResponse {
             cluster_id,
             server_id,
             epoch,
@@ -76,19 +76,19 @@ impl FileServer {
     ///
     /// # Errors
     /// When the server's key is not registered.
-    pub async fn heartbeat(&self, heartbeat: HeartbeatRequest) -> ApiResult<HeartbeatAnswer> {
+    pub async fn heartbeat(&self, heartbeat: HeartbeatRequest) -> ApiResult<HeartbeatResponse> {
         let node = &self.node;
-        self.is_known(heartbeat.uuid).await?;
+        self.authenticate(heartbeat.uuid).await?;
         let server_id = heartbeat.server_id;
         let found = node.handle().read_local(move |store| query::server(store, server_id)).await?;
         let known = found.filter(|server| server.uuid == heartbeat.uuid);
         let list = node.latest_servers.list();
         let is_new = list.revision != 0 && list.revision != heartbeat.servers_revision;
         // A lagging follower may not yet know a server that has just registered.
-        let answer = HeartbeatAnswer {
+        let response = HeartbeatResponse {
             known: known.is_some(),
             epoch: known.as_ref().map_or(Epoch(0), |server| server.epoch),
-            state: known.as_ref().map_or(api::ServerState::Down, status::state),
+            state: known.as_ref().map_or(api::ServerStateName::Down, status::state),
             directory: node.directory_urls(),
             servers: is_new.then(|| list.entries.clone()),
             servers_revision: list.revision,
@@ -103,21 +103,21 @@ impl FileServer {
             if heartbeat.stops {
                 self.await_return(&server).await;
             }
-            let vouches = !heartbeat.doubts;
-            node.servers.heard(heartbeat, self.load);
-            node.servers.note_path(server_id, self.disk.as_deref());
+            let copies_verified = !heartbeat.doubts;
+            node.servers.record_heartbeat(heartbeat, self.load);
+            node.servers.record_path(server_id, self.disk.as_deref());
             node.record_machine(&server, &self.machine).await;
-            if vouches && server.doubt.is_some() && node.handle().leader() == Some(node.node_id) {
-                self.confirm(&server).await;
+            if copies_verified && server.doubt.is_some() && node.handle().leader() == Some(node.node_id) {
+                self.confirm_copies(&server).await;
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Records that a cleanly stopping server is expected back, unless a restart was already announced. Any node
     /// proposes this, because the leader may be stopping on the same machine.
     async fn await_return(&self, server: &Server) {
-        let (node, within_ms) = (&self.node, self.node.settings.patience.out_ms.min(MAX_AWAITED_MS));
+        let (node, within_ms) = (&self.node, self.node.settings.grace_periods.out_ms.min(MAX_RESTART_MS));
         let is_announced = server.awaited_until.is_some_and(|until| until > node.handle().cluster_time());
         if within_ms == 0 || is_announced || !server.is_serving() {
             return;
@@ -134,7 +134,7 @@ impl FileServer {
     }
 
     /// Records that the server has verified its copies after a crash of its machine.
-    async fn confirm(&self, server: &Server) {
+    async fn confirm_copies(&self, server: &Server) {
         let Server { server_id, epoch, .. } = *server;
         match self.node.command(command::Confirm { server_id, epoch }.into()).await {
             Ok(_) => tracing::info!(
@@ -159,12 +159,12 @@ fn millis(duration: Duration) -> u64 {
 
 /// Checks that the registering server itself responds at its advertised address, so that data is not sent to another
 /// process.
-async fn is_there(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
-    answers(node, asked.uuid, &asked.url, ANSWER_DEADLINE).await.map_err(|cause| {
+async fn check_address(node: &SharedNode, request: &RegisterRequest) -> ApiResult<()> {
+    probe_address(node, request.uuid, &request.url, PROBE_TIMEOUT).await.map_err(|cause| {
         let detail = format!(
             "the file server does not respond at its advertised address {} ({cause}): set server.advertise to an \
              address that the directory nodes can reach",
-            asked.url
+            request.url
         );
         ApiError::new(Code::Forbidden, detail)
     })
@@ -173,9 +173,9 @@ async fn is_there(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
 /// Prevents two processes from sharing an identity. A copied data directory has the original's UUID, and is rejected
 /// while the original responds at its recorded address. A server that has moved is admitted: its old address does not
 /// respond, or advertises a different URL.
-async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
+async fn check_unique_identity(node: &SharedNode, request: &RegisterRequest) -> ApiResult<()> {
     let own = node.handle().status().cluster_id;
-    if let (Some(own), Some(theirs)) = (own, asked.cluster_id)
+    if let (Some(own), Some(theirs)) = (own, request.cluster_id)
         && own != theirs
     {
         return Err(ApiError::invalid(format!(
@@ -186,40 +186,41 @@ async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
         )));
     }
     let servers = node.handle().read(|store| query::servers(store)).await?;
-    let Some(known) = servers.into_iter().find(|server| server.uuid == asked.uuid) else {
-        let Some(server_id) = asked.server_id else { return Ok(()) };
+    let Some(known) = servers.into_iter().find(|server| server.uuid == request.uuid) else {
+        let Some(server_id) = request.server_id else { return Ok(()) };
         return Err(ApiError::invalid(format!(
             "this data directory belonged to file server {server_id}, which was removed from the cluster: move it aside to \
              join as a new server. If nobody removed it, or its copies are needed, keep it and readmit it with \
              `ringmaster join-token --replace {}`: see docs/operate/recovery.md",
-            asked.uuid
+            request.uuid
         )));
     };
-    let moved = known.url.trim_end_matches('/') != asked.url.trim_end_matches('/');
-    if known.is_serving() && moved && answers(node, known.uuid, &known.url, RECORDED_DEADLINE).await.is_ok() {
+    let moved = known.url.trim_end_matches('/') != request.url.trim_end_matches('/');
+    if known.is_serving() && moved && probe_address(node, known.uuid, &known.url, OLD_ADDRESS_TIMEOUT).await.is_ok() {
         return Err(ApiError::new(
             Code::Forbidden,
             format!(
                 "two processes have the identity of file server {} in their data directories, one at {} and one at \
                  {}: stop one of them. To add a server, move the copied data directory aside and join with a new token",
-                known.server_id, known.url, asked.url
+                known.server_id, known.url, request.url
             ),
         ));
     }
     Ok(())
 }
 
-/// A node that knows only the first schema reaches one disk at each URL, so further disks wait until the upgrade is complete.
-async fn is_reachable_by_all(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
+/// A node that knows only the first schema reaches one disk at each URL, so further disks wait until the upgrade is
+/// complete.
+async fn check_reachable_by_all(node: &SharedNode, request: &RegisterRequest) -> ApiResult<()> {
     if node.handle().schema() >= Schema::SECOND {
         return Ok(());
     }
     let servers = node.handle().read(|store| query::servers(store)).await?;
-    if servers.iter().any(|server| server.uuid == asked.uuid) {
+    if servers.iter().any(|server| server.uuid == request.uuid) {
         return Ok(());
     }
-    for other in servers.iter().filter(|server| server.url == asked.url) {
-        if answers(node, other.uuid, &other.url, RECORDED_DEADLINE).await.is_ok() {
+    for other in servers.iter().filter(|server| server.url == request.url) {
+        if probe_address(node, other.uuid, &other.url, OLD_ADDRESS_TIMEOUT).await.is_ok() {
             let detail =
                 "a second disk can join only when the cluster's upgrade is complete: see docs/operate/upgrading.md";
             return Err(ApiError::new(Code::Forbidden, detail));
@@ -230,8 +231,8 @@ async fn is_reachable_by_all(node: &App, asked: &RegisterRequest) -> ApiResult<(
 
 /// Checks that the server `uuid` responds at `url` and advertises it. The error reveals nothing about any other service
 /// at that address.
-async fn answers(node: &App, uuid: ServerUuid, url: &str, deadline: Duration) -> Result<(), String> {
-    let health = node.lookout.prober.ask(uuid, url, deadline).await?;
+async fn probe_address(node: &SharedNode, uuid: ServerUuid, url: &str, deadline: Duration) -> Result<(), String> {
+    let health = node.health_monitor.prober.fetch_health(uuid, url, deadline).await?;
     if health.url.trim_end_matches('/') == url.trim_end_matches('/') {
         Ok(())
     } else {
@@ -239,7 +240,7 @@ async fn answers(node: &App, uuid: ServerUuid, url: &str, deadline: Duration) ->
     }
 }
 
-impl Node {
+impl DirectoryNode {
     /// Where members of the cluster reach every directory node.
     fn directory_urls(&self) -> Vec<String> {
         self.handle().status().members.into_iter().map(|member| member.peer).collect()

@@ -4,35 +4,37 @@
 use futures_util::future::BoxFuture;
 
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
-use crate::service::caller::Actor;
-use crate::transfer::store_file::{Incoming, Last, StoreFile, too_large};
+use crate::node::SharedNode;
+use crate::service::caller::CommandActor;
+use crate::transfer::store_file::{CommitFields, FileWriteTask, IncomingFileSpec, too_large};
 use crate::transfer::upload::UploadBody;
-use ringmaster_domain::terms::{MAX_RESTORED, Purpose, RestoredRow};
+use ringmaster_domain::terms::{MAX_RESTORED_ROWS, RestoredRow, UploadPurpose};
 use ringmaster_domain::{ClusterTime, ContentId, ReadStore, Sha256, command, query, restored};
-use ringmaster_protocol::restore::{Came, DataKey, Done, State, Status};
+use ringmaster_protocol::restore::{
+    RestoreDoneRequest, RestoreStateName, RestoreStatusResponse, RestoredRowCounts, WrappedKeyInfo,
+};
 
-const MAX_ASKED: usize = 1000;
+const MAX_CONTENTS_PER_QUERY: usize = 1000;
 
 /// The progress of the restore.
 ///
 /// # Errors
 /// When there is no leader.
-pub async fn restore_status(node: &App) -> ApiResult<Status> {
-    let look = |store: &dyn ReadStore| {
+pub async fn restore_status(node: &SharedNode) -> ApiResult<RestoreStatusResponse> {
+    let read = |store: &dyn ReadStore| {
         let schema_version = query::schema(store)?.map_or(0, |schema| schema.0);
         let restore = (query::restore(store)?, query::is_unused(store)?);
         Ok((query::cluster_info(store)?, restore, schema_version, query::data_key(store)?))
     };
-    let (cluster, (restore, unused), schema_version, data_key) = node.handle().read(look).await?;
+    let (cluster, (restore, unused), schema_version, data_key) = node.handle().read(read).await?;
     let cluster = cluster.ok_or_else(ApiError::no_leader)?;
     let state = match restore {
-        Some(restore) if restore.done => State::Restored,
-        Some(_) => State::Restoring,
-        None if unused => State::New,
-        None => State::InUse,
+        Some(restore) if restore.done => RestoreStateName::Restored,
+        Some(_) => RestoreStateName::Restoring,
+        None if unused => RestoreStateName::New,
+        None => RestoreStateName::InUse,
     };
-    let came = restore.as_ref().map(|restore| Came {
+    let counts = restore.as_ref().map(|restore| RestoredRowCounts {
         entries: restore.entries,
         users: restore.users,
         grants: restore.grants,
@@ -44,19 +46,24 @@ pub async fn restore_status(node: &App) -> ApiResult<Status> {
         keys: restore.keys,
         groups: restore.groups,
     });
-    let data_key = data_key.as_ref().map(DataKey::of);
+    let data_key = data_key.as_ref().map(WrappedKeyInfo::of);
     let backup = restore.map(|restore| restore.backup.to_string());
     let (cluster_id, cluster_name) = (cluster.cluster_id.to_string(), cluster.name);
-    Ok(Status { state, backup, cluster_id, cluster_name, schema_version, came, data_key })
+    Ok(RestoreStatusResponse { state, backup, cluster_id, cluster_name, schema_version, came: counts, data_key })
 }
 
 /// Restores a batch of index rows from `backup`.
 ///
 /// # Errors
 /// When the cluster is in use, or another backup is being restored.
-pub async fn restore_rows(node: &App, backup: Sha256, taken_at: ClusterTime, rows: Vec<RestoredRow>) -> ApiResult<()> {
-    if rows.len() > MAX_RESTORED {
-        return Err(ApiError::invalid(format!("too many rows in one request: send at most {MAX_RESTORED}")));
+pub async fn restore_rows(
+    node: &SharedNode,
+    backup: Sha256,
+    taken_at: ClusterTime,
+    rows: Vec<RestoredRow>,
+) -> ApiResult<()> {
+    if rows.len() > MAX_RESTORED_ROWS {
+        return Err(ApiError::invalid(format!("too many rows in one request: send at most {MAX_RESTORED_ROWS}")));
     }
     node.command(command::Restore { backup, rows, taken_at }.into()).await
 }
@@ -65,9 +72,11 @@ pub async fn restore_rows(node: &App, backup: Sha256, taken_at: ClusterTime, row
 ///
 /// # Errors
 /// When there is no leader.
-pub async fn missing_contents(node: &App, contents: Vec<ContentId>) -> ApiResult<Vec<ContentId>> {
-    if contents.len() > MAX_ASKED {
-        return Err(ApiError::invalid(format!("too many contents in one request: ask for at most {MAX_ASKED}")));
+pub async fn missing_contents(node: &SharedNode, contents: Vec<ContentId>) -> ApiResult<Vec<ContentId>> {
+    if contents.len() > MAX_CONTENTS_PER_QUERY {
+        return Err(ApiError::invalid(format!(
+            "too many contents in one request: ask for at most {MAX_CONTENTS_PER_QUERY}"
+        )));
     }
     Ok(node.handle().read(move |store| query::missing_contents(store, &contents)).await?)
 }
@@ -76,8 +85,20 @@ pub async fn missing_contents(node: &App, contents: Vec<ContentId>) -> ApiResult
 ///
 /// # Errors
 /// When something is missing.
-pub async fn restore_done(node: &App, backup: Sha256, came: Done) -> ApiResult<()> {
-    let Done { entries, users, grants, contents, versions, trash, retentions, properties, keys, groups, .. } = came;
+pub async fn restore_done(node: &SharedNode, backup: Sha256, counts: RestoreDoneRequest) -> ApiResult<()> {
+    let RestoreDoneRequest {
+        entries,
+        users,
+        grants,
+        contents,
+        versions,
+        trash,
+        retentions,
+        properties,
+        keys,
+        groups,
+        ..
+    } = counts;
     let command = command::RestoreDone {
         backup,
         entries,
@@ -112,7 +133,7 @@ pub struct RestoredContent {
 /// When the row is invalid or the body does not match it.
 #[inline(never)]
 pub fn restore_content<'a>(
-    node: &'a App,
+    node: &'a SharedNode,
     content: RestoredContent,
     body: UploadBody<'a>,
 ) -> BoxFuture<'a, ApiResult<()>> {
@@ -129,10 +150,10 @@ pub fn restore_content<'a>(
         }
         // The content type is stored in the rows that reference the content.
         let (length, content_type) = (Some(size), String::new());
-        let incoming = Incoming { length, at_most: length, max_bytes, content_type, digest, verify: None };
-        let purpose = Purpose::Restore { backup, row };
+        let incoming = IncomingFileSpec { length, size_hint: length, max_bytes, content_type, digest, verify: None };
+        let purpose = UploadPurpose::Restore { backup, row };
         // The command is idempotent, so it needs no idempotency key. It runs on behalf of no user.
-        let storing = StoreFile { node, actor: Actor::NODE, purpose, content_id: Some(content_id) };
-        storing.run(incoming, body, &|_, _| Last::default()).await.map(drop)
+        let write = FileWriteTask { node, actor: CommandActor::NODE, purpose, content_id: Some(content_id) };
+        write.run(incoming, body, &|_, _| CommitFields::default()).await.map(drop)
     })
 }

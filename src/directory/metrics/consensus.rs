@@ -1,16 +1,16 @@
 //! The metrics of Raft and of its storage.
 
-use ringmaster_consensus::Handle;
-use ringmaster_rocks::Backlog;
+use ringmaster_consensus::ConsensusHandle;
+use ringmaster_rocks::RocksBacklog;
 use ringmaster_telemetry::Metrics;
 
 /// Registers the metrics; each is read from `handle` when it is scraped.
-pub(crate) fn observe(metrics: &Metrics, handle: &Handle) {
-    let counter = |name: &str, help: &str, read: fn(&ringmaster_consensus::Metrics) -> u64| {
+pub(crate) fn observe(metrics: &Metrics, handle: &ConsensusHandle) {
+    let counter = |name: &str, help: &str, read: fn(&ringmaster_consensus::ConsensusMetrics) -> u64| {
         let handle = handle.clone();
         metrics.observe_counter(name, help, move || read(&handle.metrics()));
     };
-    let gauge = |name: &str, help: &str, read: fn(&ringmaster_consensus::Metrics) -> u64| {
+    let gauge = |name: &str, help: &str, read: fn(&ringmaster_consensus::ConsensusMetrics) -> u64| {
         let handle = handle.clone();
         metrics.observe_gauge(name, help, move || i64::try_from(read(&handle.metrics())).unwrap_or(i64::MAX));
     };
@@ -21,7 +21,7 @@ pub(crate) fn observe(metrics: &Metrics, handle: &Handle) {
         "Changes per log entry proposed by this node as leader",
         &handle.batches(),
     );
-    let backlog = |name: &str, help: &str, read: fn(Backlog) -> u64| {
+    let backlog = |name: &str, help: &str, read: fn(RocksBacklog) -> u64| {
         let handle = handle.clone();
         metrics.observe_gauge(name, help, move || i64::try_from(read(handle.backlog())).unwrap_or(i64::MAX));
     };

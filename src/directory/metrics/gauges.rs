@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ringmaster_consensus::{Handle, StepDownReason};
+use ringmaster_consensus::{ConsensusHandle, StepDownReason};
 use ringmaster_domain::health::RedundancyReport;
-use ringmaster_domain::query::Maintenance;
+use ringmaster_domain::query::MaintenanceBacklog;
 use ringmaster_domain::{ClusterTime, ServerId};
 use ringmaster_protocol::cluster_health::{ClusterHealth, DataHealth, HealthLevel};
 use ringmaster_telemetry::{Counter, Family, Gauge, Metrics};
@@ -12,8 +12,8 @@ use ringmaster_telemetry::{Counter, Family, Gauge, Metrics};
 type Labels = Vec<(String, String)>;
 
 /// Registers the results of comparing replicas.
-pub(crate) fn observe_replicas(metrics: &Metrics, handle: &Handle) {
-    let gauge = |name: &str, help: &str, read: fn(ringmaster_consensus::Metrics) -> bool| {
+pub(crate) fn observe_replicas(metrics: &Metrics, handle: &ConsensusHandle) {
+    let gauge = |name: &str, help: &str, read: fn(ringmaster_consensus::ConsensusMetrics) -> bool| {
         let handle = handle.clone();
         metrics.observe_gauge(name, help, move || i64::from(read(handle.metrics())));
     };
@@ -32,9 +32,9 @@ pub(crate) fn observe_replicas(metrics: &Metrics, handle: &Handle) {
 }
 
 /// How often this node stepped down as leader, by reason.
-pub(crate) struct StepDowns(Family<Labels, Counter>);
+pub(crate) struct StepDownCounters(Family<Labels, Counter>);
 
-impl StepDowns {
+impl StepDownCounters {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self(metrics.counters(
             "ringmaster_raft_step_downs_total",
@@ -43,7 +43,7 @@ impl StepDowns {
         ))
     }
 
-    pub(crate) fn set(&self, raft: &ringmaster_consensus::Metrics) {
+    pub(crate) fn set(&self, raft: &ringmaster_consensus::ConsensusMetrics) {
         for (reason, count) in StepDownReason::ALL.into_iter().zip(raft.step_downs) {
             let counter = self.0.get_or_create(&vec![("reason".to_owned(), reason.label().to_owned())]).clone();
             counter.inc_by(count.saturating_sub(counter.get()));
@@ -52,9 +52,9 @@ impl StepDowns {
 }
 
 /// File servers whose disks refuse writes, by reason.
-pub(crate) struct RefusalGauges(Family<Labels, Gauge>);
+pub(crate) struct WriteErrorGauges(Family<Labels, Gauge>);
 
-impl RefusalGauges {
+impl WriteErrorGauges {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self(metrics.gauges(
             "ringmaster_fileserver_cannot_write",
@@ -62,9 +62,9 @@ impl RefusalGauges {
         ))
     }
 
-    pub(crate) fn set(&self, refusals: &BTreeMap<ServerId, String>) {
+    pub(crate) fn set(&self, write_errors: &BTreeMap<ServerId, String>) {
         self.0.clear();
-        for (server_id, reason) in refusals {
+        for (server_id, reason) in write_errors {
             let labels = vec![("server_id".to_owned(), server_id.to_string()), ("reason".to_owned(), reason.clone())];
             self.0.get_or_create(&labels).set(1);
         }
@@ -95,17 +95,17 @@ impl MaintenanceGauges {
         }
     }
 
-    pub(crate) fn set(&self, upkeep: &Maintenance, redundancy: &RedundancyReport, now: ClusterTime) {
+    pub(crate) fn set(&self, maintenance: &MaintenanceBacklog, redundancy: &RedundancyReport, now: ClusterTime) {
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-        self.under_replicated.set(number(redundancy.pending(upkeep)));
+        self.under_replicated.set(number(redundancy.pending(maintenance)));
         // A file with the maximum number of copies needs no repair.
         for (copies, amount) in redundancy.by_copies.iter().take(5).enumerate() {
             let labels = vec![("copies".to_owned(), copies.to_string())];
             self.repairs.get_or_create(&labels).set(number(amount.files));
         }
-        self.oldest_seconds.set(number(upkeep.oldest_age_ms(now).unwrap_or(0) / 1000));
-        self.to_move.set(number(upkeep.to_move));
-        self.garbage.set(number(upkeep.garbage));
+        self.oldest_seconds.set(number(maintenance.oldest_age_ms(now).unwrap_or(0) / 1000));
+        self.to_move.set(number(maintenance.to_move));
+        self.garbage.set(number(maintenance.garbage));
     }
 }
 

@@ -6,17 +6,17 @@ use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Histogram, Metrics, 
 
 /// The deadline for a request that transfers no file data. It keeps the sum of the request's individual waits below the
 /// documented ten seconds.
-pub const ANSWERED_WITHIN: Duration = Duration::from_millis(9_500);
+pub const REQUEST_DEADLINE: Duration = Duration::from_millis(9_500);
 
 /// The API (`door`) and operation (`call`) of a request. Both come from a small fixed set, whatever the client sends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Asked {
+pub struct RequestLabels {
     pub door: &'static str,
     pub call: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct AndAnswer {
+struct ResponseLabels {
     door: &'static str,
     call: String,
     answer: &'static str,
@@ -24,8 +24,8 @@ struct AndAnswer {
 
 /// The counts of all requests.
 pub(crate) struct RequestMetrics {
-    requests: Family<AndAnswer, Counter>,
-    seconds: Family<Asked, Histogram>,
+    requests: Family<ResponseLabels, Counter>,
+    seconds: Family<RequestLabels, Histogram>,
 }
 
 impl RequestMetrics {
@@ -44,13 +44,13 @@ impl RequestMetrics {
     }
 
     /// `latency` is the time until the response headers, since the duration of the body depends on the client.
-    pub(crate) fn count(&self, asked: Asked, status: u16, took: Duration) {
-        self.seconds.get_or_create(&asked).observe(took.as_secs_f64());
+    pub(crate) fn count(&self, labels: RequestLabels, status: u16, latency: Duration) {
+        self.seconds.get_or_create(&labels).observe(latency.as_secs_f64());
         let answer = match status {
             500.. => "failed",
             400.. => "refused",
             _ => "done",
         };
-        self.requests.get_or_create(&AndAnswer { door: asked.door, call: asked.call, answer }).inc();
+        self.requests.get_or_create(&ResponseLabels { door: labels.door, call: labels.call, answer }).inc();
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::events::{self, Source};
+use super::events::{self, NotificationSource};
 use super::filter::KeyFilter;
-use super::webhooks::Outcome;
-use crate::node::App;
-use crate::placement::allocator::leads;
+use super::webhooks::DeliveryOutcome;
+use crate::node::SharedNode;
+use crate::placement::allocator::is_leader;
 use ringmaster_config::WebhookFormat;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::query::{self, PrincipalRef};
@@ -27,14 +27,14 @@ const MIN_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Route {
+pub(super) struct DeliveryRoute {
     pub(super) owner: UserId,
     pub(super) bucket: FileId,
     pub(super) target: String,
 }
 
 /// A page of the feed, matched against the rules of the same snapshot.
-struct Batch {
+struct NotificationBatch {
     owner: String,
     /// The replicated position.
     saved: u64,
@@ -48,7 +48,12 @@ struct Batch {
 }
 
 /// `None` if the route no longer exists.
-fn read_batch(store: &dyn ReadStore, route: &Route, format: WebhookFormat, next: u64) -> Result<Option<Batch>, Fault> {
+fn read_batch(
+    store: &dyn ReadStore,
+    route: &DeliveryRoute,
+    format: WebhookFormat,
+    next: u64,
+) -> Result<Option<NotificationBatch>, Fault> {
     let mut found = query::notifying_bucket(store, route.owner, route.bucket)?;
     let stored = found.row.deliveries.iter().find(|delivery| delivery.target == route.target);
     let Some(saved) = stored.map(|delivery| delivery.next) else { return Ok(None) };
@@ -59,7 +64,7 @@ fn read_batch(store: &dyn ReadStore, route: &Route, format: WebhookFormat, next:
     let (mut end, mut messages) = (next.max(feed.first), Vec::new());
     if let Some(owner) = &owner {
         let rules: Vec<_> = found.row.rules.iter().map(|rule| (rule, KeyFilter::of(rule))).collect();
-        let source = Source { bucket: route.bucket, owner, epoch: feed.epoch, rules: &rules, format };
+        let source = NotificationSource { bucket: route.bucket, owner, epoch: feed.epoch, rules: &rules, format };
         for (number, event) in query::feed_events(store, route.owner, end, PAGE)? {
             end = number + 1;
             let matches = events::matches(&source, &event);
@@ -71,12 +76,12 @@ fn read_batch(store: &dyn ReadStore, route: &Route, format: WebhookFormat, next:
         }
     }
     let (lost, is_last) = (feed.first.saturating_sub(next), found.is_gone && (end >= feed.next || owner.is_none()));
-    Ok(Some(Batch { owner: owner.unwrap_or_default(), saved, lost, messages, end, is_last }))
+    Ok(Some(NotificationBatch { owner: owner.unwrap_or_default(), saved, lost, messages, end, is_last }))
 }
 
-struct Delivery {
-    node: App,
-    route: Route,
+struct DeliveryTask {
+    node: SharedNode,
+    route: DeliveryRoute,
     /// The first event that has been neither delivered nor skipped.
     next: u64,
     /// Whether events were delivered or lost since the position was committed.
@@ -88,11 +93,11 @@ struct Delivery {
 
 /// Ends when the route is gone or the node no longer leads.
 #[tracing::instrument(name = "notifications", skip_all, fields(webhook = route.target, bucket_id = route.bucket.0))]
-pub(super) async fn run(node: App, route: Route) {
+pub(super) async fn run(node: SharedNode, route: DeliveryRoute) {
     let format = node.webhooks.format(&route.target);
     let mut delivery =
-        Delivery { node, route, next: 0, is_unsaved: false, saved_at: Instant::now(), backoff: Duration::ZERO };
-    while leads(delivery.node.handle()) {
+        DeliveryTask { node, route, next: 0, is_unsaved: false, saved_at: Instant::now(), backoff: Duration::ZERO };
+    while is_leader(delivery.node.handle()) {
         let (route, next) = (delivery.route.clone(), delivery.next);
         // Linearizable, so that a deposed leader stops sending.
         match delivery.node.handle().read_as(QueryKind::Job, move |store| read_batch(store, &route, format, next)).await
@@ -107,11 +112,11 @@ pub(super) async fn run(node: App, route: Route) {
     }
 }
 
-impl Delivery {
-    async fn step(&mut self, batch: &Batch) {
+impl DeliveryTask {
+    async fn step(&mut self, batch: &NotificationBatch) {
         if batch.lost > 0 {
             tracing::error!(events = batch.lost, "the change feed has overtaken a webhook: notifications may be lost");
-            self.node.webhooks.count(&self.route.target, Outcome::Lost, batch.lost);
+            self.node.webhooks.count(&self.route.target, DeliveryOutcome::Lost, batch.lost);
             self.is_unsaved = true;
         }
         let sent = self.send(batch).await;
@@ -133,11 +138,11 @@ impl Delivery {
     }
 
     /// Returns early when the position is due to be saved, so that a slow target also sees a change of the rules soon.
-    async fn send(&mut self, batch: &Batch) -> Result<(), String> {
-        let begun = Instant::now();
+    async fn send(&mut self, batch: &NotificationBatch) -> Result<(), String> {
+        let started_at = Instant::now();
         for (number, messages) in &batch.messages {
             self.next = *number;
-            if begun.elapsed() >= SAVE_EVERY || !leads(self.node.handle()) {
+            if started_at.elapsed() >= SAVE_EVERY || !is_leader(self.node.handle()) {
                 return Ok(());
             }
             for message in messages {
@@ -153,7 +158,7 @@ impl Delivery {
     }
 
     async fn save(&mut self, last: bool) {
-        let Route { owner, bucket, target } = self.route.clone();
+        let DeliveryRoute { owner, bucket, target } = self.route.clone();
         let advance = command::AdvanceNotifications { owner, bucket, target, next: self.next, last };
         match self.node.command(advance.into()).await {
             Ok(()) => self.is_unsaved = false,

@@ -8,7 +8,9 @@ use super::filter::KeyFilter;
 use ringmaster_config::WebhookFormat;
 use ringmaster_domain::FileId;
 use ringmaster_domain::query::key_segment;
-use ringmaster_domain::rows::{Event, EventCause, EventFile, EventKind, EventPlace, NotificationRule, VersionId};
+use ringmaster_domain::rows::{
+    EventCause, EventFile, EventKind, EventLocation, FeedEvent, NotificationRule, VersionId,
+};
 use ringmaster_protocol::api;
 
 const PUT: &str = "ObjectCreated:Put";
@@ -48,7 +50,7 @@ pub(crate) fn check_names(patterns: &[String]) -> Result<(), String> {
 }
 
 /// A bucket, with its rules for one target.
-pub(super) struct Source<'a> {
+pub(super) struct NotificationSource<'a> {
     pub(super) bucket: FileId,
     pub(super) owner: &'a str,
     pub(super) epoch: u64,
@@ -56,7 +58,7 @@ pub(super) struct Source<'a> {
     pub(super) format: WebhookFormat,
 }
 
-impl Source<'_> {
+impl NotificationSource<'_> {
     /// The name of an event in a message. MinIO reports an expiry as an ordinary removal.
     fn reported(&self, name: &'static str) -> &'static str {
         match (self.format, name) {
@@ -68,7 +70,7 @@ impl Source<'_> {
 }
 
 /// A change of one key, and the first rule that selects it.
-pub(super) struct Match<'a> {
+pub(super) struct MatchedEvent<'a> {
     name: &'static str,
     bucket: &'a str,
     key: String,
@@ -76,7 +78,7 @@ pub(super) struct Match<'a> {
     file: &'a EventFile,
 }
 
-fn name(event: &Event, file: &EventFile) -> Option<&'static str> {
+fn name(event: &FeedEvent, file: &EventFile) -> Option<&'static str> {
     Some(match (event.kind, event.cause) {
         (EventKind::Attributes | EventKind::Grants, _) => return None,
         (_, Some(EventCause::DeletedVersion)) => DELETE,
@@ -90,9 +92,9 @@ fn name(event: &Event, file: &EventFile) -> Option<&'static str> {
     })
 }
 
-pub(super) fn matches<'a>(source: &Source<'a>, event: &'a Event) -> Vec<Match<'a>> {
+pub(super) fn matches<'a>(source: &NotificationSource<'a>, event: &'a FeedEvent) -> Vec<MatchedEvent<'a>> {
     let Some(file) = &event.file else { return Vec::new() };
-    let select = |(place, name): (&'a EventPlace, &'static str)| {
+    let select = |(place, name): (&'a EventLocation, &'static str)| {
         place.above.get(1).filter(|id| **id == source.bucket)?;
         let [bucket, directories @ .., last] = place.path.components() else { return None };
         let segments = directories.iter().map(|directory| key_segment(directory));
@@ -102,7 +104,7 @@ pub(super) fn matches<'a>(source: &Source<'a>, event: &'a Event) -> Vec<Match<'a
             rule.events.iter().any(|pattern| selects(pattern, name) || selects(pattern, reported))
                 && filter.matches(&key)
         })?;
-        Some(Match { name: reported, bucket, key, rule: &rule.id, file })
+        Some(MatchedEvent { name: reported, bucket, key, rule: &rule.id, file })
     };
     let removal = event.from.as_ref().map(|from| (from, DELETE));
     removal.into_iter().chain(name(event, file).map(|name| (&event.place, name))).filter_map(select).collect()
@@ -110,10 +112,10 @@ pub(super) fn matches<'a>(source: &Source<'a>, event: &'a Event) -> Vec<Match<'a
 
 /// The body of one request. The feed has no client addresses or request ids, so those fields hold placeholders.
 pub(super) fn message(
-    source: &Source<'_>,
+    source: &NotificationSource<'_>,
     number: u64,
-    event: &Event,
-    found: &Match<'_>,
+    event: &FeedEvent,
+    found: &MatchedEvent<'_>,
     author: Option<&str>,
 ) -> Value {
     let (file, sequencer) = (found.file, format!("{:016X}{number:016X}", source.epoch));
@@ -128,7 +130,8 @@ pub(super) fn message(
             object["eTag"] = format!("{:032x}{parts}", md5.0).into();
         }
     }
-    // Events from before schema 3 lack `removed`. If such a deletion uncovers an older version, `file` describes that one.
+    // Events from before schema 3 lack `removed`. If such a deletion uncovers an older version, `file` describes that
+    // one.
     let uncovers = event.cause == Some(EventCause::DeletedVersion) && (event.kind != EventKind::Deleted || file.marker);
     if let Some(id) = event.removed.or((file.version_id != VersionId::Null && !uncovers).then_some(file.version_id)) {
         object["versionId"] = id.to_string().into();
@@ -138,7 +141,7 @@ pub(super) fn message(
         "eventVersion": if is_lifecycle { "2.3" } else { "2.1" },
         "eventSource": "aws:s3",
         "awsRegion": "us-east-1",
-        "eventTime": api::time(event.at),
+        "eventTime": api::format_time(event.at),
         "eventName": found.name,
         "userIdentity": {"principalId": if is_lifecycle { "s3.amazonaws.com" } else { author.unwrap_or("Anonymous") }},
         "requestParameters": {"sourceIPAddress": "0.0.0.0"},
@@ -166,7 +169,7 @@ fn encode(key: &str) -> String {
 }
 
 /// Turns a record in Amazon's format into the body that MinIO posts to a webhook.
-fn minio_message(mut record: Value, event: &Event, found: &Match<'_>) -> Value {
+fn minio_message(mut record: Value, event: &FeedEvent, found: &MatchedEvent<'_>) -> Value {
     let name = format!("s3:{}", found.name);
     record["eventVersion"] = "2.0".into();
     record["eventSource"] = "minio:s3".into();

@@ -1,6 +1,7 @@
 //! The key filter of a notification rule.
 //!
-//! Amazon expects URL-encoded filter values. MinIO takes them literally, and lets `*` stand for any text. Both readings match.
+//! Amazon expects URL-encoded filter values. MinIO takes them literally, and lets `*` stand for any text. Both readings
+//! match.
 
 use ringmaster_domain::rows::NotificationRule;
 
@@ -18,7 +19,7 @@ impl KeyFilter {
     }
 
     fn new(prefix: &str, suffix: &str) -> Self {
-        Self { prefixes: readings(prefix), suffixes: readings(suffix) }
+        Self { prefixes: interpretations(prefix), suffixes: interpretations(suffix) }
     }
 
     /// Never backtracks: each segment is searched once, from where the previous one ended.
@@ -38,7 +39,7 @@ impl KeyFilter {
 }
 
 /// The value as written, and decoded. It is split first, so `%2A` is a literal asterisk.
-fn readings(value: &str) -> [Segments; 2] {
+fn interpretations(value: &str) -> [Segments; 2] {
     let mut segments: Vec<&str> = value.split('*').collect();
     segments.dedup_by(|one, other| one.is_empty() && other.is_empty());
     [segments.iter().copied().map(str::to_owned).collect(), segments.into_iter().map(decode).collect()]

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
 
-use super::delivery::{self, Route};
-use crate::node::App;
-use crate::placement::allocator::leads;
+use super::delivery::{self, DeliveryRoute};
+use crate::node::SharedNode;
+use crate::placement::allocator::is_leader;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::query;
 use ringmaster_platform::task;
@@ -18,11 +18,11 @@ const TICK: Duration = Duration::from_millis(500);
 const UNCONFIGURED_TICK: Duration = Duration::from_secs(60);
 
 /// Runs until it is aborted.
-pub(crate) async fn run(node: App) {
-    let mut tasks: BTreeMap<Route, AbortOnDropHandle<()>> = BTreeMap::new();
+pub(crate) async fn run(node: SharedNode) {
+    let mut tasks: BTreeMap<DeliveryRoute, AbortOnDropHandle<()>> = BTreeMap::new();
     loop {
         tokio::time::sleep(if node.webhooks.is_empty() { UNCONFIGURED_TICK } else { TICK }).await;
-        if !leads(node.handle()) {
+        if !is_leader(node.handle()) {
             tasks.clear();
             continue;
         }
@@ -32,9 +32,10 @@ pub(crate) async fn run(node: App) {
             buckets.inspect_err(|error| tracing::warn!(%error, "cannot read the notification rules; retrying"));
         for found in buckets.unwrap_or_default() {
             for stored in found.row.deliveries {
-                let route = Route { owner: found.owner, bucket: found.bucket, target: stored.target };
-                let start =
-                    |route: &Route| AbortOnDropHandle::new(task::spawn(delivery::run(node.clone(), route.clone())));
+                let route = DeliveryRoute { owner: found.owner, bucket: found.bucket, target: stored.target };
+                let start = |route: &DeliveryRoute| {
+                    AbortOnDropHandle::new(task::spawn(delivery::run(node.clone(), route.clone())))
+                };
                 tasks.entry(route).or_insert_with_key(start);
             }
         }

@@ -22,19 +22,19 @@ const MAX_TOKEN_BYTES: usize = 4096;
 const MAX_BODY_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy)]
-pub(super) enum Outcome {
+pub(super) enum DeliveryOutcome {
     Delivered,
     Failed,
     Lost,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Labels {
+struct WebhookLabels {
     webhook: String,
     result: &'static str,
 }
 
-struct Target {
+struct WebhookTarget {
     config: Webhook,
     token: Option<String>,
     http: HttpClient,
@@ -42,8 +42,8 @@ struct Target {
 }
 
 pub(crate) struct Webhooks {
-    targets: BTreeMap<String, Target>,
-    counts: Family<Labels, Counter>,
+    targets: BTreeMap<String, WebhookTarget>,
+    counts: Family<WebhookLabels, Counter>,
 }
 
 impl Webhooks {
@@ -56,10 +56,10 @@ impl Webhooks {
         );
         let mut webhooks = Self { targets: BTreeMap::new(), counts };
         for config in configured {
-            let target =
-                Target::new(config).with_context(|| format!("the webhook `{}` in `s3.webhooks`", config.name))?;
+            let target = WebhookTarget::new(config)
+                .with_context(|| format!("the webhook `{}` in `s3.webhooks`", config.name))?;
             webhooks.targets.insert(config.name.clone(), target);
-            for outcome in [Outcome::Delivered, Outcome::Failed, Outcome::Lost] {
+            for outcome in [DeliveryOutcome::Delivered, DeliveryOutcome::Failed, DeliveryOutcome::Lost] {
                 webhooks.count(&config.name, outcome, 0);
             }
         }
@@ -79,7 +79,7 @@ impl Webhooks {
         self.targets.get(name).map(|target| target.config.format).unwrap_or_default()
     }
 
-    fn find(&self, name: &str, owner: &str) -> Option<&Target> {
+    fn find(&self, name: &str, owner: &str) -> Option<&WebhookTarget> {
         let has_owner = |users: &Vec<String>| users.iter().any(|user| user == owner);
         self.targets.get(name).filter(|target| target.config.users.as_ref().is_none_or(has_owner))
     }
@@ -91,25 +91,25 @@ impl Webhooks {
             Some(target) => target.post(message).await,
             None => Err("`s3.webhooks` of this node has no such webhook for the bucket's owner".to_owned()),
         };
-        self.count(name, if result.is_ok() { Outcome::Delivered } else { Outcome::Failed }, 1);
+        self.count(name, if result.is_ok() { DeliveryOutcome::Delivered } else { DeliveryOutcome::Failed }, 1);
         result
     }
 
-    pub(super) fn count(&self, name: &str, outcome: Outcome, events: u64) {
+    pub(super) fn count(&self, name: &str, outcome: DeliveryOutcome, events: u64) {
         let result = match outcome {
-            Outcome::Delivered => "delivered",
-            Outcome::Failed => "failed",
-            Outcome::Lost => "lost",
+            DeliveryOutcome::Delivered => "delivered",
+            DeliveryOutcome::Failed => "failed",
+            DeliveryOutcome::Lost => "lost",
         };
-        self.counts.get_or_create(&Labels { webhook: name.to_owned(), result }).inc_by(events);
+        self.counts.get_or_create(&WebhookLabels { webhook: name.to_owned(), result }).inc_by(events);
     }
 }
 
-impl Target {
+impl WebhookTarget {
     fn new(config: &Webhook) -> anyhow::Result<Self> {
         let token = config.token_file.as_deref().map(read_token).transpose()?;
         // This client uses no proxy and follows no redirect.
-        let http = ringmaster_trust::for_users(config.ca_file.as_deref())?
+        let http = ringmaster_trust::user_client_builder(config.ca_file.as_deref())?
             .user_agent(concat!("ringmaster/", env!("CARGO_PKG_VERSION")))
             .build()?;
         Ok(Self { config: config.clone(), token, http: http.into(), in_flight: Semaphore::new(MAX_IN_FLIGHT) })
@@ -121,7 +121,7 @@ impl Target {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
         }
-        let mut response = request.send().await.map_err(ringmaster_trust::SendError::root_cause)?;
+        let mut response = request.send().await.map_err(ringmaster_trust::HttpSendError::root_cause)?;
         if !response.status().is_success() {
             return Err(format!("it responded with {}", response.status()));
         }

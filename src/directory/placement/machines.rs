@@ -1,13 +1,13 @@
 //! The machines of the file servers: how a node records them, and how it explains that there are too few.
 
-use super::allocator::leads;
+use super::allocator::is_leader;
 use crate::error::ApiError;
-use crate::node::Node;
-use ringmaster_domain::query::{self, Ring};
+use crate::node::DirectoryNode;
+use ringmaster_domain::query::{self, RingSnapshot};
 use ringmaster_domain::rows::Server;
 use ringmaster_domain::{Command, Schema, command, plan};
 
-impl Node {
+impl DirectoryNode {
     /// Adds a file server's `server.machine` to its registration, if the cluster's schema can store it.
     pub(crate) fn with_machine(&self, registration: Command, machine: &str) -> Command {
         match registration {
@@ -20,7 +20,7 @@ impl Node {
 
     /// On the leader, records the `server.machine` of a heartbeat if the registration could not store it.
     pub(crate) async fn record_machine(&self, server: &Server, machine: &str) {
-        if server.named_machine == machine || !leads(self.handle()) || self.handle().schema() < Schema::SECOND {
+        if server.named_machine == machine || !is_leader(self.handle()) || self.handle().schema() < Schema::SECOND {
             return;
         }
         let server_id = server.server_id;
@@ -33,12 +33,12 @@ impl Node {
     }
 
     /// Why no write can reach `min_copies` now, with what to do.
-    pub(crate) fn writes_refused(&self, ring: &Ring) -> Option<String> {
+    pub(crate) fn writes_refused(&self, ring: &RingSnapshot) -> Option<String> {
         let (accepting, required) = (ring.machines(Server::is_eligible), ring.required_machines);
         if required <= 1 || accepting >= required {
             return None;
         }
-        let unable = plan::unable(ring.servers.iter(), &self.servers.refusals());
+        let unable = plan::ineligibility_reasons(ring.servers.iter(), &self.servers.write_errors());
         let reasons = if unable.is_empty() { String::new() } else { format!(" ({})", unable.join(", ")) };
         Some(format!(
             "writes are refused: min_copies is {required}, and {}{reasons}. Bring a file server back, free space, add one on \
@@ -59,7 +59,7 @@ impl Node {
 }
 
 /// A warning if the copies of a file can share a machine and no repair can separate them.
-pub(crate) fn copies_share_a_machine(ring: &Ring) -> Option<String> {
+pub(crate) fn copies_share_a_machine(ring: &RingSnapshot) -> Option<String> {
     let (accepting, copies) = (ring.machines(Server::is_eligible), ring.copies);
     let has_shared = ring.machines(|_| true) < ring.servers.len();
     (has_shared && copies > 1 && accepting < usize::try_from(copies).unwrap_or(usize::MAX)).then(|| {

@@ -3,24 +3,25 @@
 use std::collections::BTreeMap;
 
 use ringmaster_domain::ServerId;
-use ringmaster_domain::placement::LevelBy;
+use ringmaster_domain::placement::BalanceMetric;
 use ringmaster_domain::rows::Server;
 
 /// The rule for both placement and rebalancing, which would otherwise undo each other.
 ///
-/// The disks of one machine often differ in size, so placement follows space as soon as any process has several disks. They
-/// are recognised by their shared URL. `servers` must be sorted by id.
-pub(crate) fn level_by(configured: LevelBy, servers: &[Server]) -> LevelBy {
+/// The disks of one machine often differ in size, so placement follows space as soon as any process has several disks.
+/// They are recognised by their shared URL. `servers` must be sorted by id.
+pub(crate) fn balance_by(configured: BalanceMetric, servers: &[Server]) -> BalanceMetric {
     let mut latest: BTreeMap<&str, &Server> = BTreeMap::new();
     // A newer server that came up after this one went down may be its replacement at the same address.
     let is_replaced = |older: &Server, newer: &Server| !older.is_serving() && older.changed_at < newer.changed_at;
     let has_several_disks = servers
         .iter()
         .any(|server| latest.insert(&server.url, server).is_some_and(|older| !is_replaced(older, server)));
-    if has_several_disks { LevelBy::Room } else { configured }
+    if has_several_disks { BalanceMetric::Room } else { configured }
 }
 
-/// The bytes that each server stores plus its free space. `reported` gives the used and free bytes of a recent heartbeat.
+/// The bytes that each server stores plus its free space. `reported` gives the used and free bytes of a recent
+/// heartbeat.
 pub(crate) fn usable(servers: &[Server], reported: impl Fn(ServerId) -> Option<(u64, u64)>) -> BTreeMap<ServerId, u64> {
     let entry = |server: &Server| {
         let (used, free) = reported(server.server_id)?;
@@ -35,8 +36,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::placement::placer::{Placer, Wish};
-    use ringmaster_domain::query::Ring;
+    use crate::placement::placer::{PlacementSpec, Placer};
+    use ringmaster_domain::query::RingSnapshot;
     use ringmaster_domain::rows::ServerState;
     use ringmaster_domain::{BlobId, ClusterTime, ServerUuid};
     use ringmaster_platform::clock::SharedClock;
@@ -54,27 +55,29 @@ mod tests {
 
     #[test]
     fn the_configuration_decides_unless_a_process_has_several_disks() {
-        assert_eq!(level_by(LevelBy::Files, &servers(&[&[1], &[8]])), LevelBy::Files);
+        assert_eq!(balance_by(BalanceMetric::Files, &servers(&[&[1], &[8]])), BalanceMetric::Files);
         let mut servers = servers(&[&[1, 8], &[8]]);
-        assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Room);
+        assert_eq!(balance_by(BalanceMetric::Files, &servers), BalanceMetric::Room);
         (servers[0].state, servers[0].changed_at) = (ServerState::Down, ClusterTime(1));
-        assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Room, "one of the disks has failed");
+        assert_eq!(balance_by(BalanceMetric::Files, &servers), BalanceMetric::Room, "one of the disks has failed");
         servers[1].changed_at = ClusterTime(2);
-        assert_eq!(level_by(LevelBy::Files, &servers), LevelBy::Files);
+        assert_eq!(balance_by(BalanceMetric::Files, &servers), BalanceMetric::Files);
     }
 
     #[test]
     fn other_data_on_a_disk_reduces_its_share() {
         let mut servers = servers(&[&[8, 8, 8]]);
         servers[1].bytes = 1 << 40;
-        // The first disk is empty, the second is still counting and mostly holds other data, and the third has not reported.
+        // The first disk is empty, the second is still counting and mostly holds other data, and the third has not
+        // reported.
         let usable = usable(&servers, |id| [Some((0, 8 << 40)), Some((0, 1 << 40)), None][id.0 as usize - 1]);
         let order = servers.iter().map(|server| server.server_id).collect();
-        let mut ring = Ring { copies: 1, required_machines: 1, order, servers };
+        let mut ring = RingSnapshot { copies: 1, required_machines: 1, order, servers };
         let placer = Placer::new(SharedClock::system());
         for file in 0..900 {
-            let wish = Wish { blob_id: BlobId(file), size_hint: 1 << 20, excluded: BTreeSet::new() };
-            let targets = placer.reading().saw_with_space(&ring, LevelBy::Room, &usable).lease(&wish).unwrap();
+            let wish = PlacementSpec { blob_id: BlobId(file), size_hint: 1 << 20, excluded: BTreeSet::new() };
+            let targets =
+                placer.reading().snapshot_with_space(&ring, BalanceMetric::Room, &usable).lease(&wish).unwrap();
             ring.servers[targets[0].0 as usize - 1].primaries += 1;
             placer.release(wish.blob_id);
         }
@@ -89,12 +92,13 @@ mod tests {
         for layout in layouts {
             let servers = servers(layout);
             let order = servers.iter().map(|server| server.server_id).collect();
-            let mut ring = Ring { copies: 2, required_machines: 1, order, servers };
+            let mut ring = RingSnapshot { copies: 2, required_machines: 1, order, servers };
             let placer = Placer::new(SharedClock::system());
             for file in 0..FILES {
-                let wish = Wish { blob_id: BlobId(file.into()), size_hint: 1 << 20, excluded: BTreeSet::new() };
+                let wish =
+                    PlacementSpec { blob_id: BlobId(file.into()), size_hint: 1 << 20, excluded: BTreeSet::new() };
                 let targets =
-                    placer.reading().saw(&ring, level_by(LevelBy::Files, &ring.servers)).lease(&wish).unwrap();
+                    placer.reading().saw(&ring, balance_by(BalanceMetric::Files, &ring.servers)).lease(&wish).unwrap();
                 let [primary, backup] = [0, 1].map(|at| usize::try_from(targets[at].0 - 1).unwrap());
                 assert_ne!(ring.servers[primary].machine(), ring.servers[backup].machine());
                 ring.servers[primary].primaries += 1;

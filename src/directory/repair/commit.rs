@@ -1,24 +1,25 @@
 //! Batches repair results into few log entries: results that arrive during one commit form the next.
 //!
-//! While repair yields to users, commits are spaced out, because each costs every directory node a sync. Last copies do not wait.
+//! While repair yields to users, commits are spaced out, because each costs every directory node a sync. Last copies do
+//! not wait.
 
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::limits::{Limits, Urgency};
-use crate::node::App;
-use ringmaster_domain::terms::{MAX_REHOMES, NewHome};
+use super::limits::{RepairLimiter, RepairPriority};
+use crate::node::SharedNode;
+use ringmaster_domain::terms::{MAX_REHOMES, ReplicaSetChange};
 use ringmaster_domain::{Command, Outcome, Proposal, command};
 
 /// The pause between partial batches. Copying continues meanwhile, and commits take 2 % of a disk with 150 operations a
 /// second.
-const REST: Duration = Duration::from_millis(300);
+const COMMIT_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Whether a change took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Committed {
+pub(super) enum RepairCommitOutcome {
     Done,
     /// The record had changed meanwhile.
     Refused,
@@ -26,37 +27,37 @@ pub(super) enum Committed {
     Unknown,
 }
 
-type Item = (NewHome, Urgency, oneshot::Sender<Committed>);
+type RepairCommitRequest = (ReplicaSetChange, RepairPriority, oneshot::Sender<RepairCommitOutcome>);
 
 /// Submits changes to the commit task, which ends when the last clone is dropped.
 #[derive(Clone)]
-pub(super) struct Committer {
-    sender: mpsc::Sender<Item>,
+pub(super) struct RepairCommitter {
+    sender: mpsc::Sender<RepairCommitRequest>,
 }
 
-impl Committer {
-    pub(super) fn start(node: App, limits: Limits) -> (Self, impl Future<Output = ()> + Send) {
+impl RepairCommitter {
+    pub(super) fn start(node: SharedNode, limits: RepairLimiter) -> (Self, impl Future<Output = ()> + Send) {
         let (sender, receiver) = mpsc::channel(4 * MAX_REHOMES);
         (Self { sender }, run(node, limits, receiver))
     }
 
-    pub(super) async fn commit(&self, change: NewHome, urgency: Urgency) -> Committed {
-        let (reply, answer) = oneshot::channel();
+    pub(super) async fn commit(&self, change: ReplicaSetChange, urgency: RepairPriority) -> RepairCommitOutcome {
+        let (reply, response) = oneshot::channel();
         if self.sender.send((change, urgency, reply)).await.is_err() {
-            return Committed::Unknown;
+            return RepairCommitOutcome::Unknown;
         }
-        answer.await.unwrap_or(Committed::Unknown)
+        response.await.unwrap_or(RepairCommitOutcome::Unknown)
     }
 }
 
-async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
+async fn run(node: SharedNode, limits: RepairLimiter, mut receiver: mpsc::Receiver<RepairCommitRequest>) {
     let mut batch = Vec::with_capacity(MAX_REHOMES);
-    let mut rested = Instant::now();
+    let mut next_commit_at = Instant::now();
     while receiver.recv_many(&mut batch, MAX_REHOMES).await > 0 {
         while batch.len() < MAX_REHOMES
             && !batch.iter().any(|(_, urgency, _)| urgency.is_last_copy())
             && limits.yields_everywhere()
-            && let Ok(Some(item)) = timeout_at(rested, receiver.recv()).await
+            && let Ok(Some(item)) = timeout_at(next_commit_at, receiver.recv()).await
         {
             batch.push(item);
         }
@@ -82,13 +83,13 @@ async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
         };
         for (position, reply) in (0_u32..).zip(replies) {
             let committed = match &refused {
-                None => Committed::Unknown,
-                Some(refused) if refused.contains(&position) => Committed::Refused,
-                Some(_) => Committed::Done,
+                None => RepairCommitOutcome::Unknown,
+                Some(refused) if refused.contains(&position) => RepairCommitOutcome::Refused,
+                Some(_) => RepairCommitOutcome::Done,
             };
             // The requesting worker may have been cancelled.
             let _ = reply.send(committed);
         }
-        rested = Instant::now() + REST;
+        next_commit_at = Instant::now() + COMMIT_INTERVAL;
     }
 }

@@ -14,22 +14,23 @@ const MAX_STEP_MS: u128 = 2_000;
 
 /// The start of this node's uninterrupted run.
 #[derive(Default)]
-pub(crate) struct Continuity(Mutex<Option<Observation>>);
+pub(crate) struct UptimeTracker(Mutex<Option<ClockSample>>);
 
 #[derive(Clone, Copy)]
-struct Observation {
+struct ClockSample {
     monotonic: Duration,
     wall_ms: u64,
     era: u64,
 }
 
-impl Continuity {
-    /// The age in milliseconds below which an orphan cannot stem from an unnoticed rollback. The first call starts the run.
+impl UptimeTracker {
+    /// The age in milliseconds below which an orphan cannot stem from an unnoticed rollback. The first call starts the
+    /// run.
     pub(crate) fn observe(&self, clock: &SharedClock, era: u64) -> u128 {
-        self.advance(Observation { monotonic: clock.monotonic(), wall_ms: clock.wall_ms(), era })
+        self.advance(ClockSample { monotonic: clock.monotonic(), wall_ms: clock.wall_ms(), era })
     }
 
-    fn advance(&self, now: Observation) -> u128 {
+    fn advance(&self, now: ClockSample) -> u128 {
         let mut start = self.0.lock();
         let start = start.get_or_insert(now);
         let elapsed_ms = now.monotonic.saturating_sub(start.monotonic).as_millis();
@@ -48,9 +49,9 @@ mod tests {
 
     #[test]
     fn a_clock_step_ends_the_run_and_an_accepted_rollback_covers_everything() {
-        let continuity = Continuity::default();
+        let continuity = UptimeTracker::default();
         let at = |seconds, wall_ms, era| {
-            continuity.advance(Observation { monotonic: Duration::from_secs(seconds), wall_ms, era })
+            continuity.advance(ClockSample { monotonic: Duration::from_secs(seconds), wall_ms, era })
         };
         assert_eq!([at(5, 100_000, 0), at(15, 110_500, 0)], [0, 10_000]);
         assert_eq!([at(16, 200_000, 0), at(17, 201_000, 0)], [0, 1_000]);

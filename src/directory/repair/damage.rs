@@ -4,23 +4,23 @@
 use std::sync::Arc;
 
 use crate::error::ApiResult;
-use crate::hooks::{Bug, RarePath};
-use crate::node::{App, Node};
+use crate::hooks::{DirectoryBug, DirectoryRarePath};
+use crate::node::{DirectoryNode, SharedNode};
 use ringmaster_client::blobs::{BlobError, ServerAddress};
 use ringmaster_domain::terms::MAX_COPIES_LISTED;
 use ringmaster_domain::{Command, CopyAt, Outcome, Proposal, Schema, ServerId, Sha256, command};
 use ringmaster_platform::task;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sign {
+enum DamageKind {
     Corrupt,
     Missing,
 }
 
-impl Node {
+impl DirectoryNode {
     /// Rechecks a copy in the background after a read failed with `error`, and reports it if the damage is confirmed.
     /// `size` and `sha256` are the blob's values in the index.
-    pub(crate) fn doubt(
+    pub(crate) fn check_suspect_copy(
         self: &Arc<Self>,
         at: ServerAddress,
         copy: CopyAt,
@@ -28,18 +28,18 @@ impl Node {
         sha256: Option<Sha256>,
         error: &BlobError,
     ) {
-        let sign = match error {
-            BlobError::Corrupt { .. } => Sign::Corrupt,
-            BlobError::Missing { .. } => Sign::Missing,
+        let kind = match error {
+            BlobError::Corrupt { .. } => DamageKind::Corrupt,
+            BlobError::Missing { .. } => DamageKind::Missing,
             _ => return,
         };
-        let Some(turn) = self.doubts.turn(copy) else { return };
-        let node: App = self.clone();
+        let Some(permit) = self.suspect_copies.try_begin_check(copy) else { return };
+        let node: SharedNode = self.clone();
         task::spawn(async move {
-            let _turn = turn;
+            let _permit = permit;
             let mut stopped = node.handle().stopped();
-            let look = async {
-                if node.confirms(sign, &at, copy, size, sha256).await
+            let check = async {
+                if node.confirm_damage(kind, &at, copy, size, sha256).await
                     && let Err(error) = node.report_copies(&[copy]).await
                 {
                     let cause = error.detail;
@@ -52,25 +52,32 @@ impl Node {
                 }
             };
             tokio::select! {
-                () = look => {}
+                () = check => {}
                 // Shutdown does not wait for the verification of a large copy.
                 _ = stopped.changed() => {}
             }
         });
     }
 
-    async fn confirms(&self, sign: Sign, at: &ServerAddress, copy: CopyAt, size: u64, sha256: Option<Sha256>) -> bool {
-        match sign {
-            Sign::Missing => self.lacks(at, copy).await == Some(true),
-            Sign::Corrupt => match self.blobs.verify(at, copy.blob_id, copy.copy_id, size, None).await {
-                Ok(sound) => sha256.is_some_and(|wanted| wanted != sound.sha256),
+    async fn confirm_damage(
+        &self,
+        kind: DamageKind,
+        at: &ServerAddress,
+        copy: CopyAt,
+        size: u64,
+        sha256: Option<Sha256>,
+    ) -> bool {
+        match kind {
+            DamageKind::Missing => self.is_copy_missing(at, copy).await == Some(true),
+            DamageKind::Corrupt => match self.blobs.verify(at, copy.blob_id, copy.copy_id, size, None).await {
+                Ok(verified) => sha256.is_some_and(|expected| expected != verified.sha256),
                 Err(error) => matches!(error, BlobError::Corrupt { .. } | BlobError::Missing { .. }),
             },
         }
     }
 
     /// Whether the server reports the copy as missing or corrupt; `None` if the call fails otherwise.
-    pub(crate) async fn lacks(&self, at: &ServerAddress, copy: CopyAt) -> Option<bool> {
+    pub(crate) async fn is_copy_missing(&self, at: &ServerAddress, copy: CopyAt) -> Option<bool> {
         match self.blobs.head(at, copy.blob_id).await {
             Ok(found) => Some(found.copy_id != copy.copy_id),
             Err(BlobError::Missing { .. } | BlobError::Corrupt { .. }) => Some(true),
@@ -85,7 +92,7 @@ impl Node {
             let reported = self.propose_rows(Command::Report(command::Report { copies: batch.to_vec() })).await?;
             self.counters.damaged_copies.inc_by(u64::from(reported));
             if reported > 0 {
-                RarePath::DamageReported.reached();
+                DirectoryRarePath::DamageReported.reached();
                 let (server_id, first) = (batch[0].server_id, batch[0].blob_id);
                 tracing::warn!(
                     %server_id,
@@ -118,12 +125,12 @@ impl Node {
     pub(crate) async fn quarantine(
         &self,
         server_id: ServerId,
-        orphans: &[command::Orphan],
+        orphans: &[command::OrphanCopy],
         predate_restart: bool,
     ) -> ApiResult<u32> {
-        if Bug::NoOrphanQuarantine.is_injected() {
+        if DirectoryBug::NoOrphanQuarantine.is_injected() {
             let copy =
-                |orphan: &command::Orphan| CopyAt { server_id, blob_id: orphan.blob_id, copy_id: orphan.copy_id };
+                |orphan: &command::OrphanCopy| CopyAt { server_id, blob_id: orphan.blob_id, copy_id: orphan.copy_id };
             return self.condemn_copies(&orphans.iter().map(copy).collect::<Vec<_>>()).await;
         }
         // Until every node knows the quarantine, orphans stay where they are.
@@ -138,7 +145,7 @@ impl Node {
                 .await?;
         }
         if rows > 0 {
-            RarePath::OrphanQuarantined.reached();
+            DirectoryRarePath::OrphanQuarantined.reached();
             self.counters.orphans.inc_by(rows.into());
             tracing::warn!(%server_id, copies = rows, "copies that belong to no file are in quarantine");
         }

@@ -2,52 +2,57 @@
 
 use serde::{Deserialize, Serialize};
 
-use ringmaster_consensus::{Handle, QueryKind};
-use ringmaster_domain::query::{self, CopyState, ErasureJudge};
+use ringmaster_consensus::{ConsensusHandle, QueryKind};
+use ringmaster_domain::query::{self, CopyState, ErasureChecker};
 use ringmaster_domain::{BlobId, CopyAt, CopyId, Fault, ReadStore, ServerId, safe_mode};
 
 /// A deletion that a node intends. Ids are plain numbers, so that a full batch fits into one peer call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Deletion {
+pub(crate) enum DeletionIntent {
     /// Copies on one file server that are listed as garbage, each by blob id and copy id.
     Garbage { server_id: u64, copies: Vec<(u128, u128)> },
     /// The copies of an upload whose commit was refused or had no effect.
     Unused { blob_id: u128 },
-    /// Everything on these file servers, whose disks the operator may erase once they are reported as drained or removed.
+    /// Everything on these file servers, whose disks the operator may erase once they are reported as drained or
+    /// removed.
     Servers { server_ids: Vec<u64> },
 }
 
-impl Deletion {
+impl DeletionIntent {
     pub(crate) fn garbage(server_id: ServerId, copies: &[CopyAt]) -> Self {
         let copies = copies.iter().map(|copy| (copy.blob_id.0, copy.copy_id.0)).collect();
         Self::Garbage { server_id: server_id.0, copies }
     }
 
-    fn judge(&self, store: &dyn ReadStore) -> Result<Verdict, Fault> {
+    fn judge(&self, store: &dyn ReadStore) -> Result<DeletionVerdict, Fault> {
         match self {
             Self::Servers { server_ids } => {
                 for id in server_ids.iter().copied().map(ServerId) {
                     let is_in_use = query::server(store, id)?.is_some_and(|server| !server.is_empty());
                     if is_in_use || query::is_needed_by_backup(store, id)? {
                         // Not a contradiction: the drain may have been cancelled since the asking node's read.
-                        return Ok(Verdict::Abstain);
+                        return Ok(DeletionVerdict::Abstain);
                     }
                 }
-                Ok(Verdict::Confirm)
+                Ok(DeletionVerdict::Confirm)
             }
-            _ if safe_mode::is_on(store)? => Ok(Verdict::Abstain),
-            Self::Unused { blob_id } => {
-                Ok(if query::is_named(store, BlobId(*blob_id))? { Verdict::Named } else { Verdict::Confirm })
-            }
+            _ if safe_mode::is_on(store)? => Ok(DeletionVerdict::Abstain),
+            Self::Unused { blob_id } => Ok(if query::is_referenced(store, BlobId(*blob_id))? {
+                DeletionVerdict::Named
+            } else {
+                DeletionVerdict::Confirm
+            }),
             Self::Garbage { server_id, copies } => {
-                let (judge, mut verdict) = (ErasureJudge::read(store)?, Verdict::Confirm);
+                let (judge, mut verdict) = (ErasureChecker::read(store)?, DeletionVerdict::Confirm);
                 for &(blob, copy) in copies {
                     let copy = CopyAt { server_id: ServerId(*server_id), blob_id: BlobId(blob), copy_id: CopyId(copy) };
                     match query::copy_state(store, copy)? {
-                        CopyState::Named => return Ok(Verdict::Named),
-                        CopyState::Unknown => verdict = Verdict::Abstain,
+                        CopyState::Referenced => return Ok(DeletionVerdict::Named),
+                        CopyState::Unknown => verdict = DeletionVerdict::Abstain,
                         // Not a contradiction: a server may have failed since the batch was planned.
-                        CopyState::Garbage if judge.needed_by(store, copy)?.is_some() => verdict = Verdict::Abstain,
+                        CopyState::Garbage if judge.needed_by(store, copy)?.is_some() => {
+                            verdict = DeletionVerdict::Abstain
+                        }
                         CopyState::Garbage => {}
                     }
                 }
@@ -59,7 +64,7 @@ impl Deletion {
 
 /// One node's verdict on an entire [`DeletionIntent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Verdict {
+pub(crate) enum DeletionVerdict {
     Confirm,
     /// A record still references some of the data.
     Named,
@@ -68,7 +73,7 @@ pub(crate) enum Verdict {
 }
 
 /// This node's verdict.
-pub(crate) async fn judge(handle: &Handle, deletion: Deletion) -> Verdict {
+pub(crate) async fn judge(handle: &ConsensusHandle, deletion: DeletionIntent) -> DeletionVerdict {
     let verdict = handle.read_as(QueryKind::Job, move |store| deletion.judge(store)).await;
-    verdict.ok().filter(|_| handle.is_witness()).unwrap_or(Verdict::Abstain)
+    verdict.ok().filter(|_| handle.is_witness()).unwrap_or(DeletionVerdict::Abstain)
 }

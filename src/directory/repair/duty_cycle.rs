@@ -1,25 +1,28 @@
 //! The duty cycle by which repair shares a disk with users: one small step at a time, and then a rest.
 //!
-//! The rest follows from how long recent steps took, so a slow, throttled or busy disk gets less repair without any setting. It
-//! follows from the *slowest* of them, because a disk with an IOPS quota is fast until the quota is spent and then stalls everybody:
-//! an average would spend the quota again at once. Under a light load, only a part of the rest is taken.
+//! The rest follows from how long recent steps took, so a slow, throttled or busy disk gets less repair without any
+//! setting. It follows from the *slowest* of them, because a disk with an IOPS quota is fast until the quota is spent
+//! and then stalls everybody: an average would spend the quota again at once. Under a light load, only a part of the
+//! rest is taken.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 /// The length of a cycle (a step and its rest), as a multiple of the slowest recent step.
-const CYCLE: u32 = 3;
-/// The next step begins after this time even if the last one has not ended. It is the guaranteed minimum speed of repair, and keeps
-/// a hung server from blocking its partners.
+const CYCLE_FACTOR: u32 = 3;
+/// The next step begins after this time even if the last one has not ended. It is the guaranteed minimum speed of
+/// repair, and keeps a hung server from blocking its partners.
 pub(super) const LONGEST_CYCLE: Duration = Duration::from_secs(1);
 /// The time constant with which a slow step is forgotten.
-const MEMORY: Duration = Duration::from_secs(3);
+const DECAY_TIME: Duration = Duration::from_secs(3);
 /// An SSD with spare capacity finishes a step well within this time.
 const SLOW_STEP: Duration = Duration::from_millis(20);
-/// How long a disk counts as slow after such a step. Finding out again can stall users for 100 ms, which is under 1 % of this.
+/// How long a disk counts as slow after such a step. Finding out again can stall users for 100 ms, which is under 1 %
+/// of this.
 const SLOW_FOR: Duration = Duration::from_secs(30);
-/// The shortest cycle of a slow disk. A step takes about five operations, so this is a sixth of a disk with 150 a second.
+/// The shortest cycle of a slow disk. A step takes about five operations, so this is a sixth of a disk with 150 a
+/// second.
 const SLOW_CYCLE: Duration = Duration::from_millis(200);
 /// The shortest cycle of a slow disk after a batch of packed copies. At [`SLOW_CYCLE`], batches delay more than 1 % of
 /// users' writes on such a disk.
@@ -36,32 +39,36 @@ pub(super) struct DutyCycle {
     is_batch: bool,
     slowest: Duration,
     /// When `slowest` was last updated.
-    measured: Instant,
+    measured_at: Instant,
     /// See [`SLOW_FOR`].
     slow_until: Instant,
 }
 
 impl DutyCycle {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { began: now, running: 0, is_batch: false, slowest: Duration::ZERO, measured: now, slow_until: now }
+        Self { began: now, running: 0, is_batch: false, slowest: Duration::ZERO, measured_at: now, slow_until: now }
     }
 
-    /// When the next step may begin if only `share` of the rest is taken, from 0 to 1. The end of the running step can bring this
-    /// forward.
+    /// When the next step may begin if only `share` of the rest is taken, from 0 to 1. The end of the running step can
+    /// bring this forward.
     pub(super) fn next_step_after(&self, share: f64) -> Instant {
         let next = self.next_step();
-        if self.running > 0 { next } else { next - next.saturating_duration_since(self.measured).mul_f64(1.0 - share) }
+        if self.running > 0 {
+            next
+        } else {
+            next - next.saturating_duration_since(self.measured_at).mul_f64(1.0 - share)
+        }
     }
 
     /// When the next step may begin after a full rest.
     fn next_step(&self) -> Instant {
-        let cycle = if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) };
+        let cycle = if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE_FACTOR) };
         let slow_cycle = if self.is_batch { SLOW_BATCH_CYCLE } else { SLOW_CYCLE };
         (self.began + cycle).max(self.slow_until.min(self.began + slow_cycle))
     }
 
     /// The size of the step that begins at this instant, if one does. More parts can join it.
-    pub(super) fn beginning(&self, now: Instant) -> Option<u64> {
+    pub(super) fn open_step_size(&self, now: Instant) -> Option<u64> {
         (self.running > 0 && self.began == now).then_some(self.running)
     }
 
@@ -86,9 +93,9 @@ impl DutyCycle {
     }
 
     fn measure(&mut self, now: Instant) {
-        let kept = MEMORY.saturating_sub(now - self.measured).div_duration_f64(MEMORY);
-        self.slowest = self.slowest.mul_f64(kept).max(now - self.began);
-        self.measured = now;
+        let decay = DECAY_TIME.saturating_sub(now - self.measured_at).div_duration_f64(DECAY_TIME);
+        self.slowest = self.slowest.mul_f64(decay).max(now - self.began);
+        self.measured_at = now;
         if now - self.began > SLOW_STEP {
             self.slow_until = now + SLOW_FOR;
         }
@@ -122,7 +129,7 @@ mod tests {
         cycle(&mut duty, 100 * MS);
         let mut elapsed = cycle(&mut duty, 2 * MS);
         assert!(elapsed > 250 * MS, "{elapsed:?}");
-        for (after, expected) in [(MEMORY, SLOW_CYCLE), (SLOW_FOR, 6 * MS)] {
+        for (after, expected) in [(DECAY_TIME, SLOW_CYCLE), (SLOW_FOR, 6 * MS)] {
             while elapsed < after {
                 elapsed += cycle(&mut duty, 2 * MS);
             }
@@ -160,7 +167,7 @@ mod tests {
         let mut duty = DutyCycle::new(start);
         duty.begin(1, start);
         duty.begin(4, start);
-        assert_eq!((duty.beginning(start), duty.beginning(start + MS)), (Some(5), None));
+        assert_eq!((duty.open_step_size(start), duty.open_step_size(start + MS)), (Some(5), None));
         duty.end(4, start, start + MS);
         assert_eq!(duty.next_step(), start + LONGEST_CYCLE);
         duty.end(1, start, start + 10 * MS);
@@ -175,6 +182,6 @@ mod tests {
         let second = duty.next_step();
         duty.begin(1, second);
         duty.end(1, start, second + MS);
-        assert_eq!(duty.beginning(second), Some(1));
+        assert_eq!(duty.open_step_size(second), Some(1));
     }
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream;
 
-use super::deletion::Deletion;
+use super::deletion::DeletionIntent;
 use crate::health::monitor::address;
-use crate::hooks::RarePath;
-use crate::node::App;
+use crate::hooks::DirectoryRarePath;
+use crate::node::SharedNode;
 use ringmaster_client::blobs::BlobError;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::query;
@@ -16,49 +16,50 @@ use ringmaster_domain::{Command, CopyAt, Proposal, ServerId, command};
 use ringmaster_protocol::batch::MAX_COPIES;
 
 /// Deletions in flight at one server: two full batches, so that the next is queued while the server syncs.
-const AT_ONCE: usize = 2 * MAX_COPIES;
-const PATIENCE: Duration = Duration::from_secs(10);
+const MAX_IN_FLIGHT: usize = 2 * MAX_COPIES;
+const DELETE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Deletes one batch of copies from a file server and records which are gone. The server must not have seen a later log
-/// position, and a quorum must confirm the batch. After a deletion without a response, the rest waits for the next round.
-pub(super) async fn erase(node: App, server_id: ServerId, copies: Vec<CopyAt>) -> anyhow::Result<()> {
+/// position, and a quorum must confirm the batch. After a deletion without a response, the rest waits for the next
+/// round.
+pub(super) async fn erase(node: SharedNode, server_id: ServerId, copies: Vec<CopyAt>) -> anyhow::Result<()> {
     let server = node.handle().read_local_as(QueryKind::Job, move |store| query::server(store, server_id)).await?;
     let Some(to) = server.as_ref().map(address) else { return Ok(()) };
     super::rewind::check(&node, &to).await?;
-    node.confirm_deletion(Deletion::garbage(server_id, &copies)).await?;
+    node.confirm_deletion(DeletionIntent::garbage(server_id, &copies)).await?;
     // A periodic exchange may overtake this position. The server then refuses, and the next round deletes the copies.
     let position = super::rewind::position(&node).await?;
     let deletions = copies.into_iter().map(|copy| {
         let call = node.blobs.erase(&to, (copy.blob_id, copy.copy_id), position);
-        async move { (copy, tokio::time::timeout(PATIENCE, call).await) }
+        async move { (copy, tokio::time::timeout(DELETE_TIMEOUT, call).await) }
     });
-    let mut answers = stream::iter(deletions.collect::<Vec<_>>()).buffer_unordered(AT_ONCE);
-    let mut gone = Vec::new();
-    while let Some((copy, answer)) = answers.next().await {
-        match answer {
-            Ok(Ok(()) | Err(BlobError::Missing { .. })) => gone.push(copy),
+    let mut results = stream::iter(deletions.collect::<Vec<_>>()).buffer_unordered(MAX_IN_FLIGHT);
+    let mut deleted = Vec::new();
+    while let Some((copy, result)) = results.next().await {
+        match result {
+            Ok(Ok(()) | Err(BlobError::Missing { .. })) => deleted.push(copy),
             Ok(Err(error)) => {
-                node.note_blob_error(&error);
+                node.record_blob_error(&error);
                 tracing::debug!(%server_id, blob_id = %copy.blob_id, %error, "cannot delete a copy yet");
                 if matches!(error, BlobError::Unreachable { .. }) {
                     break;
                 }
             }
             Err(_) => {
-                node.servers.suspect(server_id, "it did not respond to a deletion");
+                node.servers.mark_suspect(server_id, "it did not respond to a deletion");
                 break;
             }
         }
     }
-    if gone.is_empty() {
+    if deleted.is_empty() {
         return Ok(());
     }
-    let erased = gone.len() as u64;
-    let command = Command::Deleted(command::Deleted { copies: gone });
+    let erased = deleted.len() as u64;
+    let command = Command::Deleted(command::Deleted { copies: deleted });
     if let Err(rejection) = node.handle().propose(Proposal::new(command)).await? {
         anyhow::bail!("cannot record the deletions: {}", rejection.detail);
     }
-    RarePath::GarbageErased.reached();
+    DirectoryRarePath::GarbageErased.reached();
     node.progress.erased.inc_by(erased);
     Ok(())
 }

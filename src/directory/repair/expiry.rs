@@ -1,7 +1,7 @@
 //! Removes expired locks, holds, sessions, idempotency records and garbage rows.
 //!
 //! ```text
-//! forever: wait for a tick, or for the next lock's end where that is sooner
+//! forever: wait for a tick, or for the next lock expiry if that is sooner
 //!          while this node leads and something is due: propose an Expire
 //! ```
 //!
@@ -11,15 +11,15 @@
 
 use std::time::Duration;
 
-use crate::node::App;
-use ringmaster_domain::plan::{Expiries, endings};
+use crate::node::SharedNode;
+use ringmaster_domain::plan::{ExpiryPlan, plan_expiry};
 use ringmaster_domain::{Command, Outcome, Proposal};
 
 /// How often the state is checked. Locks last at least a second, so each is seen before it expires.
 const TICK: Duration = Duration::from_millis(250);
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: App) {
+pub(crate) async fn run(node: SharedNode) {
     let mut stopped = node.handle().stopped();
     let mut wait = TICK;
     loop {
@@ -32,7 +32,7 @@ pub(crate) async fn run(node: App) {
         if node.is_stopping() {
             return;
         }
-        wait = work_off(&node).await.unwrap_or_else(|error| {
+        wait = expire_due(&node).await.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot remove expired records; retrying");
             TICK
         });
@@ -40,10 +40,10 @@ pub(crate) async fn run(node: App) {
 }
 
 /// Removes all expired records, and returns the delay until the next check.
-async fn work_off(node: &App) -> anyhow::Result<Duration> {
-    while leads(node) {
+async fn expire_due(node: &SharedNode) -> anyhow::Result<Duration> {
+    while is_leader(node) {
         let now = node.handle().cluster_time();
-        let Expiries { due, next_lock } = node.handle().read_local(move |store| endings(store, now)).await?;
+        let ExpiryPlan { due, next_lock } = node.handle().read_local(move |store| plan_expiry(store, now)).await?;
         let Some(expire) = due else {
             let left = next_lock.map(|at| Duration::from_millis(at.0.saturating_sub(now.0)));
             return Ok(left.map_or(TICK, |left| left.min(TICK)));
@@ -61,7 +61,7 @@ async fn work_off(node: &App) -> anyhow::Result<Duration> {
     Ok(TICK)
 }
 
-fn leads(node: &App) -> bool {
+fn is_leader(node: &SharedNode) -> bool {
     let status = node.handle().status();
     status.leader == Some(status.node_id)
 }

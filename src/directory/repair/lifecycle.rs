@@ -1,16 +1,17 @@
 //! The leader's job that enforces lifecycle rules.
 //!
-//! Each bucket with rules gets a pass four times a day, starting at midnight in UTC, and when its settings or the leader
-//! change. Buckets take turns, so a large one does not hold up the others. One command is in flight at a time, and `apply`
-//! judges each item again, so nothing here has to be current. A step that finds nothing is normally not proposed.
+//! Each bucket with rules gets a pass four times a day, starting at midnight in UTC, and when its settings or the
+//! leader change. Buckets take turns, so a large one does not hold up the others. One command is in flight at a time,
+//! and `apply` judges each item again, so nothing here has to be current. A step that finds nothing is normally not
+//! proposed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::node::App;
-use crate::placement::allocator::leads;
+use crate::node::SharedNode;
+use crate::placement::allocator::is_leader;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::command::{ApplyLifecycle, NoteClock};
 use ringmaster_domain::query::{self, LifecycleBucket};
@@ -20,18 +21,18 @@ const PASSES_PER_DAY: u64 = 4;
 /// How often an idle leader looks at the bucket settings, which it holds in memory.
 const TICK: Duration = Duration::from_secs(2);
 /// The shortest time per step. With 40 items each, the job removes at most about 2,600 a second.
-const STEP: Duration = Duration::from_millis(15);
+const MIN_STEP_TIME: Duration = Duration::from_millis(15);
 /// A step also lasts this many times as long as its scan, which limits the scan's share of a core and of the disk.
 const SCAN_FACTOR: u32 = 4;
 /// Steps of one bucket before the next has its turn.
-const TURN: u32 = 16;
+const STEPS_PER_TURN: u32 = 16;
 /// After this many steps without a command the cursor is replicated anyway, so a new leader repeats little.
-const CHECKPOINT: u32 = 200;
+const CHECKPOINT_STEPS: u32 = 200;
 
 /// The leader's view of the latest pass over one bucket.
-struct Pass {
+struct LifecyclePass {
     /// Its cursor may be ahead of the replicated one.
-    at: LifecycleBucket,
+    position: LifecycleBucket,
     /// The quarter of a day in which the pass began.
     period: u64,
     is_finished: bool,
@@ -40,15 +41,15 @@ struct Pass {
 }
 
 /// Runs until the node stops.
-pub(crate) async fn run(node: App) {
-    let tick = TICK.min(Duration::from_millis(period_ms(&node) / 2)).max(STEP);
+pub(crate) async fn run(node: SharedNode) {
+    let tick = TICK.min(Duration::from_millis(period_ms(&node) / 2)).max(MIN_STEP_TIME);
     let mut passes = BTreeMap::new();
     let mut is_busy = false;
     while !node.is_stopping() && node.handle().stopped().borrow().is_none() {
         if !is_busy {
             tokio::time::sleep(tick).await;
         }
-        let done = if leads(node.handle()) { Some(round(&node, &mut passes).await) } else { None };
+        let done = if is_leader(node.handle()) { Some(round(&node, &mut passes).await) } else { None };
         is_busy = matches!(done, Some(Ok(true)));
         match done {
             Some(Ok(_)) => {}
@@ -58,12 +59,12 @@ pub(crate) async fn run(node: App) {
     }
 }
 
-fn period_ms(node: &App) -> u64 {
+fn period_ms(node: &SharedNode) -> u64 {
     (node.settings.lifecycle_day.ms / PASSES_PER_DAY).max(1)
 }
 
 /// Gives each bucket with an unfinished pass one turn. Returns whether a pass is still unfinished.
-async fn round(node: &App, passes: &mut BTreeMap<FileId, Pass>) -> anyhow::Result<bool> {
+async fn round(node: &SharedNode, passes: &mut BTreeMap<FileId, LifecyclePass>) -> anyhow::Result<bool> {
     let time = node.lifecycle_time();
     let work = node.handle().read_local_as(QueryKind::Job, move |store| query::lifecycle_work(store, time)).await?;
     if work.note_clock
@@ -75,12 +76,14 @@ async fn round(node: &App, passes: &mut BTreeMap<FileId, Pass>) -> anyhow::Resul
     passes.retain(|id, _| work.buckets.binary_search_by_key(id, |known| known.bucket).is_ok());
     let period = time.wall.0 / period_ms(node);
     let mut is_busy = false;
-    for at in work.buckets {
-        let id = at.bucket;
-        let is_current = |pass: &Pass| pass.at.revision == at.revision && (!pass.is_finished || pass.period == period);
+    for position in work.buckets {
+        let id = position.bucket;
+        let is_current = |pass: &LifecyclePass| {
+            pass.position.revision == position.revision && (!pass.is_finished || pass.period == period)
+        };
         let mut pass = passes.remove(&id).filter(is_current).unwrap_or_else(|| {
-            let has_replicated_cursor = at.cursor.is_some();
-            Pass { at, period, is_finished: false, has_replicated_cursor, steps_unrecorded: 0 }
+            let has_replicated_cursor = position.cursor.is_some();
+            LifecyclePass { position, period, is_finished: false, has_replicated_cursor, steps_unrecorded: 0 }
         });
         // A pass that is not put back continues from the replicated cursor.
         if turn(node, &mut pass).await? {
@@ -92,25 +95,26 @@ async fn round(node: &App, passes: &mut BTreeMap<FileId, Pass>) -> anyhow::Resul
 }
 
 /// Returns false if the pass cannot continue from where it stands.
-async fn turn(node: &App, pass: &mut Pass) -> anyhow::Result<bool> {
-    for _ in 0..TURN {
+async fn turn(node: &SharedNode, pass: &mut LifecyclePass) -> anyhow::Result<bool> {
+    for _ in 0..STEPS_PER_TURN {
         if pass.is_finished {
             break;
         }
-        if !leads(node.handle()) || node.is_stopping() {
+        if !is_leader(node.handle()) || node.is_stopping() {
             return Ok(false);
         }
-        let (began, time, from) = (Instant::now(), node.lifecycle_time(), pass.at.clone());
+        let (began, time, from) = (Instant::now(), node.lifecycle_time(), pass.position.clone());
         let scan = node.handle().read_local_as(QueryKind::Job, move |store| query::lifecycle_step(store, &from, time));
         let Some(step) = scan.await? else {
             pass.is_finished = true;
             break;
         };
-        let ends = began + STEP.max(began.elapsed() * SCAN_FACTOR);
-        pass.at.cursor.clone_from(&step.next);
+        let ends = began + MIN_STEP_TIME.max(began.elapsed() * SCAN_FACTOR);
+        pass.position.cursor.clone_from(&step.next);
         pass.is_finished = step.next.is_none();
         pass.steps_unrecorded += 1;
-        let records = if pass.is_finished { pass.has_replicated_cursor } else { pass.steps_unrecorded >= CHECKPOINT };
+        let records =
+            if pass.is_finished { pass.has_replicated_cursor } else { pass.steps_unrecorded >= CHECKPOINT_STEPS };
         if records || !step.due.is_empty() {
             if !commit(node, step).await? {
                 return Ok(false);
@@ -123,7 +127,7 @@ async fn turn(node: &App, pass: &mut Pass) -> anyhow::Result<bool> {
 }
 
 /// Proposes a step, in several commands if its items touch many rows. Returns false if it is refused.
-async fn commit(node: &App, mut step: ApplyLifecycle) -> anyhow::Result<bool> {
+async fn commit(node: &SharedNode, mut step: ApplyLifecycle) -> anyhow::Result<bool> {
     loop {
         match propose(node, step.clone().into()).await? {
             Ok(Outcome::Progress { rows, more: true }) => {
@@ -138,7 +142,7 @@ async fn commit(node: &App, mut step: ApplyLifecycle) -> anyhow::Result<bool> {
     }
 }
 
-async fn propose(node: &App, command: Command) -> anyhow::Result<CommandResult> {
+async fn propose(node: &SharedNode, command: Command) -> anyhow::Result<CommandResult> {
     let proposal = Proposal::new(command);
     Ok(node.handle().propose(proposal).await?)
 }

@@ -8,14 +8,14 @@
 //! bucket for minutes and block urgent repairs. It instead takes a *lane* at each server, which is a fixed share of the
 //! bandwidth, and small copies use the remainder.
 //!
-//! If `replication.server_bandwidth` fixes the rate, last copies get several times as much. Otherwise the rate depends on the
-//! clients' load:
+//! If `replication.server_bandwidth` fixes the rate, last copies get several times as much. Otherwise the rate depends
+//! on the clients' load:
 //!
 //! - Idle servers share the cluster's bandwidth, so their disks set the pace.
-//! - Last copies are repaired as if all servers were idle, because the next failure would lose them. The file servers also reserve
-//!   time for these calls.
-//! - Other work *yields* in proportion to the load. Its bandwidth shrinks, and small copies run in the steps of a [`DutyCycle`],
-//!   since their cost is disk operations and not bytes.
+//! - Last copies are repaired as if all servers were idle, because the next failure would lose them. The file servers
+//!   also reserve time for these calls.
+//! - Other work *yields* in proportion to the load. Its bandwidth shrinks, and small copies run in the steps of a
+//!   [`DutyCycle`], since their cost is disk operations and not bytes.
 //!
 //! A change in load affects only new permits.
 
@@ -38,30 +38,31 @@ pub(super) const SMALL_BYTES: u64 = 4 * 1024 * 1024;
 /// The slots per server that small copies and verifications share; equal to the copies in one full batch.
 pub(super) const SLOTS: u64 = MAX_COPIES as u64;
 /// The slots of an unbatched call, which occupies a connection and a thread.
-const SLOTS_OF_A_CALL: u64 = 4;
+const SLOTS_PER_CALL: u64 = 4;
 /// The slots of an unbatched call that bandwidth does not throttle. Dozens of such calls would slow a lane on the same
 /// disk until it times out.
-const SLOTS_OF_A_FAST_CALL: u64 = 32;
-/// The size of a step, which costs its target one round of syncs: one copy with a file of its own, or up to 1 MiB of packed ones.
-const SLOTS_OF_A_STEP: u64 = SLOTS_OF_A_FAST_CALL;
+const SLOTS_PER_FAST_CALL: u64 = 32;
+/// The size of a step, which costs its target one round of syncs: one copy with a file of its own, or up to 1 MiB of
+/// packed ones.
+const SLOTS_PER_STEP: u64 = SLOTS_PER_FAST_CALL;
 /// A batched copy takes one slot per this many bytes, which this node buffers in memory.
-const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_OF_A_CALL;
+const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_PER_CALL;
 /// The factor on a server's bandwidth for extents with at most one copy left.
-const ENDANGERED: u64 = 4;
+const LAST_COPY_WEIGHT: u64 = 4;
 /// The load, in percent, at which repair yields fully. Queues at a disk grow quickly once it is busy half of the time.
 const HEAVY_LOAD: u8 = 50;
 /// How far a token bucket may be overdrawn. Without it, each copy would wait for the previous one.
-const AHEAD: Duration = Duration::from_millis(100);
+const MAX_DEBT: Duration = Duration::from_millis(100);
 
 /// The order of waiting work: repairs before moves, then the fewest valid copies, then the smallest size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Urgency {
+pub(super) struct RepairPriority {
     pub(super) is_move: bool,
-    pub(super) counted: usize,
+    pub(super) valid_copies: usize,
     pub(super) size: u64,
 }
 
-impl Urgency {
+impl RepairPriority {
     /// The sort key. All batchable copies count as equally large, which preserves their order on the disk.
     pub(super) fn rank(self) -> Self {
         Self { size: self.size.max(MAX_COPY_BYTES), ..self }
@@ -69,63 +70,63 @@ impl Urgency {
 
     /// The slots that a small copy takes, assuming that it is batched if it fits.
     pub(super) fn slots(self) -> u64 {
-        self.size.div_ceil(SLOT_BYTES).clamp(1, SLOTS_OF_A_CALL)
+        self.size.div_ceil(SLOT_BYTES).clamp(1, SLOTS_PER_CALL)
     }
 
     /// The part of the order that does not depend on size.
     const fn class(self) -> (bool, usize) {
-        (self.is_move, self.counted)
+        (self.is_move, self.valid_copies)
     }
 
     /// Whether this repairs an extent that one more failure would lose.
     pub(super) const fn is_last_copy(self) -> bool {
-        self.counted <= 1 && !self.is_move
+        self.valid_copies <= 1 && !self.is_move
     }
 
     /// The factor by which this work may exceed a server's normal bandwidth.
     const fn weight(self) -> u64 {
-        if self.is_last_copy() { ENDANGERED } else { 1 }
+        if self.is_last_copy() { LAST_COPY_WEIGHT } else { 1 }
     }
 }
 
 /// Grants permits for repair transfers. Clones share the same limits.
 #[derive(Clone, Debug)]
-pub(super) struct Limits {
-    shared: Arc<Shared>,
+pub(super) struct RepairLimiter {
+    shared: Arc<RepairLimiterInner>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct RepairLimiterInner {
     settings: ReplicationSettings,
-    state: Mutex<State>,
+    state: Mutex<RepairLimiterState>,
     changed: Notify,
 }
 
 #[derive(Debug)]
-struct State {
-    cluster: Use,
-    servers: BTreeMap<ServerId, Use>,
+struct RepairLimiterState {
+    cluster: BandwidthUsage,
+    servers: BTreeMap<ServerId, BandwidthUsage>,
     /// The clients' load on each server, in percent.
     loads: BTreeMap<ServerId, u8>,
     duty: BTreeMap<ServerId, DutyCycle>,
-    waiting: BTreeMap<(Urgency, u64), Waiting>,
+    waiting: BTreeMap<(RepairPriority, u64), PermitRequest>,
     /// The sequence number of the latest request.
-    last: u64,
+    last_sequence: u64,
 }
 
 #[derive(Debug)]
-struct Waiting {
-    urgency: Urgency,
+struct PermitRequest {
+    priority: RepairPriority,
     servers: BTreeSet<ServerId>,
     slots: u64,
-    tell: oneshot::Sender<Place>,
+    sender: oneshot::Sender<RepairPermit>,
 }
 
 /// The bandwidth in use on one server, or in the whole cluster.
 #[derive(Clone, Copy, Debug)]
-struct Use {
+struct BandwidthUsage {
     /// When the token bucket will be out of debt.
-    paid: Instant,
+    refilled_at: Instant,
     slots: u64,
     lanes: u32,
     /// Bytes per second reserved by lanes.
@@ -134,8 +135,8 @@ struct Use {
 
 /// Permission for one transfer on a set of servers. Dropping it releases the capacity.
 #[derive(Debug)]
-pub(super) struct Place {
-    shared: Arc<Shared>,
+pub(super) struct RepairPermit {
+    shared: Arc<RepairLimiterInner>,
     servers: BTreeSet<ServerId>,
     is_lane: bool,
     slots: u64,
@@ -147,14 +148,14 @@ pub(super) struct Place {
     pub(super) bytes_per_second: u64,
 }
 
-impl Limits {
+impl RepairLimiter {
     /// Returns the limiter and the task that grants permits, which runs until it is dropped.
     pub(super) fn start(settings: ReplicationSettings) -> (Self, impl Future<Output = ()> + Send) {
-        let cluster = Use::new(Instant::now());
+        let cluster = BandwidthUsage::new(Instant::now());
         let (servers, loads, duty, waiting) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let state = State { cluster, servers, loads, duty, waiting, last: 0 };
-        let shared = Arc::new(Shared { settings, state: Mutex::new(state), changed: Notify::new() });
-        (Self { shared: Arc::clone(&shared) }, give_out(shared))
+        let state = RepairLimiterState { cluster, servers, loads, duty, waiting, last_sequence: 0 };
+        let shared = Arc::new(RepairLimiterInner { settings, state: Mutex::new(state), changed: Notify::new() });
+        (Self { shared: Arc::clone(&shared) }, grant_permits(shared))
     }
 
     /// Sets the clients' load in percent. A server that is left out counts as heavily loaded.
@@ -168,36 +169,38 @@ impl Limits {
     }
 
     /// Waits for a permit on all `servers` atomically, so that two workers cannot deadlock.
-    pub(super) async fn place(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
-        self.wait(urgency, servers, SLOTS_OF_A_CALL).await
+    pub(super) async fn acquire(&self, priority: RepairPriority, servers: &[ServerId]) -> RepairPermit {
+        self.wait(priority, servers, SLOTS_PER_CALL).await
     }
 
     /// Like `acquire`, for a copy that is sent in a batch.
-    pub(super) async fn place_in_batch(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
-        self.wait(urgency, servers, urgency.slots()).await
+    pub(super) async fn acquire_batched(&self, priority: RepairPriority, servers: &[ServerId]) -> RepairPermit {
+        self.wait(priority, servers, priority.slots()).await
     }
 
-    async fn wait(&self, urgency: Urgency, servers: &[ServerId], slots: u64) -> Place {
-        let (tell, told) = oneshot::channel();
+    async fn wait(&self, priority: RepairPriority, servers: &[ServerId], slots: u64) -> RepairPermit {
+        let (sender, receiver) = oneshot::channel();
         {
             let mut state = self.shared.lock();
-            state.last += 1;
-            let key = (urgency.rank(), state.last);
-            state.waiting.insert(key, Waiting { urgency, servers: servers.iter().copied().collect(), slots, tell });
+            state.last_sequence += 1;
+            let key = (priority.rank(), state.last_sequence);
+            state
+                .waiting
+                .insert(key, PermitRequest { priority, servers: servers.iter().copied().collect(), slots, sender });
         }
         self.shared.changed.notify_one();
-        match told.await {
-            Ok(place) => place,
+        match receiver.await {
+            Ok(permit) => permit,
             // The granting task has stopped, so this worker is being cancelled too.
             Err(_) => std::future::pending().await,
         }
     }
 }
 
-async fn give_out(shared: Arc<Shared>) {
+async fn grant_permits(shared: Arc<RepairLimiterInner>) {
     loop {
         let next = shared.admit(Instant::now());
-        let paid = async {
+        let refilled_at = async {
             match next {
                 Some(at) => tokio::time::sleep_until(at).await,
                 None => std::future::pending().await,
@@ -205,15 +208,15 @@ async fn give_out(shared: Arc<Shared>) {
         };
         tokio::select! {
             () = shared.changed.notified() => {}
-            () = paid => {}
+            () = refilled_at => {}
         }
         // Yield so that one scan handles the changes of many workers.
         tokio::task::yield_now().await;
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl RepairLimiterInner {
+    fn lock(&self) -> MutexGuard<'_, RepairLimiterState> {
         self.state.lock()
     }
 
@@ -222,68 +225,76 @@ impl Shared {
     fn admit(self: &Arc<Self>, now: Instant) -> Option<Instant> {
         let mut next: Option<Instant> = None;
         let mut state = self.lock();
-        let (mut let_in, idle_weight) = (Vec::new(), state.idle_weight(&self.settings));
-        // The most urgent class that waits for a step at each server. The rests of two servers seldom end together, so less urgent
-        // work would otherwise always get one of them first.
+        let (mut granted, idle_weight) = (Vec::new(), state.idle_weight(&self.settings));
+        // The most urgent class that waits for a step at each server. The rests of two servers seldom end together, so
+        // less urgent work would otherwise always get one of them first.
         let mut claims = BTreeMap::new();
         for (key, mut waiting) in std::mem::take(&mut state.waiting) {
-            if waiting.tell.is_closed() {
+            if waiting.sender.is_closed() {
                 continue;
             }
-            let (urgency, is_fixed) = (waiting.urgency, self.settings.limits_idle_servers);
+            let (priority, is_fixed) = (waiting.priority, self.settings.limits_idle_servers);
             let load = waiting.servers.iter().map(|id| state.load(*id)).max().unwrap_or(0);
-            let is_lane = urgency.size > SMALL_BYTES;
-            let yields = !is_fixed && !urgency.is_last_copy() && load > IDLE_LOAD;
-            let weight = urgency.weight().max(match (is_fixed, yields) {
+            let is_lane = priority.size > SMALL_BYTES;
+            let yields = !is_fixed && !priority.is_last_copy() && load > IDLE_LOAD;
+            let weight = priority.weight().max(match (is_fixed, yields) {
                 (true, _) => 1,
                 (false, true) => idle_weight.min(u64::from(HEAVY_LOAD / load)),
                 (false, false) => idle_weight,
             });
-            let is_fast_call = (yields || weight > urgency.weight()) && urgency.size > MAX_COPY_BYTES;
-            let slots = if is_fast_call { SLOTS_OF_A_FAST_CALL } else { waiting.slots };
+            let is_fast_call = (yields || weight > priority.weight()) && priority.size > MAX_COPY_BYTES;
+            let slots = if is_fast_call { SLOTS_PER_FAST_CALL } else { waiting.slots };
             let stepping: Vec<_> = if yields && !is_lane {
                 waiting.servers.iter().copied().filter(|id| state.load(*id) > IDLE_LOAD).collect()
             } else {
                 Vec::new()
             };
-            let mut room = state.room(&self.settings, &waiting, weight, now);
-            if matches!(room, Room::Now) {
-                if stepping.iter().any(|id| claims.get(id).is_some_and(|class| *class < urgency.class())) {
-                    room = Room::Later;
+            let mut availability = state.availability(&self.settings, &waiting, weight, now);
+            if matches!(availability, PermitAvailability::Now) {
+                if stepping.iter().any(|id| claims.get(id).is_some_and(|class| *class < priority.class())) {
+                    availability = PermitAvailability::Later;
                 } else if let Some(at) = state.next_step(&stepping, slots, now) {
-                    stepping.iter().for_each(|id| _ = claims.entry(*id).or_insert(urgency.class()));
-                    room = Room::At(at);
+                    stepping.iter().for_each(|id| _ = claims.entry(*id).or_insert(priority.class()));
+                    availability = PermitAvailability::At(at);
                 }
             }
-            match room {
-                Room::Now => {
+            match availability {
+                PermitAvailability::Now => {
                     waiting.slots = slots;
                     let bytes_per_second = state.take(&self.settings, &waiting, weight, now);
                     for id in &stepping {
                         state.duty.entry(*id).or_insert_with(|| DutyCycle::new(now)).begin(slots, now);
                     }
-                    let (shared, Waiting { servers, tell, .. }) = (Arc::clone(self), waiting);
-                    let place =
-                        Place { shared, servers, is_lane, slots, weight, began: now, stepping, bytes_per_second };
-                    let_in.push((tell, place));
+                    let (shared, PermitRequest { servers, sender, .. }) = (Arc::clone(self), waiting);
+                    let permit = RepairPermit {
+                        shared,
+                        servers,
+                        is_lane,
+                        slots,
+                        weight,
+                        began: now,
+                        stepping,
+                        bytes_per_second,
+                    };
+                    granted.push((sender, permit));
                     continue;
                 }
-                Room::At(at) => next = Some(next.map_or(at, |next| next.min(at))),
-                Room::Later => {}
+                PermitAvailability::At(at) => next = Some(next.map_or(at, |next| next.min(at))),
+                PermitAvailability::Later => {}
             }
             state.waiting.insert(key, waiting);
         }
         drop(state);
-        for (tell, place) in let_in {
+        for (sender, permit) in granted {
             // If the waiter was just cancelled, the permit is dropped and thereby released.
-            _ = tell.send(place);
+            _ = sender.send(permit);
         }
         next
     }
 }
 
 /// When a permit can be granted.
-enum Room {
+enum PermitAvailability {
     Now,
     /// When the token buckets have refilled, or a duty cycle's rest ends.
     At(Instant),
@@ -291,7 +302,7 @@ enum Room {
     Later,
 }
 
-impl State {
+impl RepairLimiterState {
     /// At most [`HEAVY_LOAD`].
     fn load(&self, id: ServerId) -> u8 {
         self.loads.get(&id).map_or(HEAVY_LOAD, |load| HEAVY_LOAD.min(*load))
@@ -299,31 +310,46 @@ impl State {
 
     /// An equal share of the cluster's bandwidth among the active servers, as a multiple of the per-server bandwidth.
     fn idle_weight(&self, settings: &ReplicationSettings) -> u64 {
-        let working = self.servers.iter().filter(|(_, at)| at.lanes > 0 || at.slots > 0).map(|(id, _)| id);
+        let working = self.servers.iter().filter(|(_, usage)| usage.lanes > 0 || usage.slots > 0).map(|(id, _)| id);
         let busy: BTreeSet<_> = working.chain(self.waiting.values().flat_map(|waiting| &waiting.servers)).collect();
         // Each transfer involves two servers.
         settings.bytes_per_second / busy.len().div_ceil(2).max(1) as u64 / settings.server_bytes_per_second
     }
 
-    fn room(&self, settings: &ReplicationSettings, waiting: &Waiting, weight: u64, now: Instant) -> Room {
+    fn availability(
+        &self,
+        settings: &ReplicationSettings,
+        waiting: &PermitRequest,
+        weight: u64,
+        now: Instant,
+    ) -> PermitAvailability {
         let uses = || waiting.servers.iter().filter_map(|id| self.servers.get(id));
-        if waiting.urgency.size > SMALL_BYTES {
-            let pace = lane(settings, weight);
-            let free = uses().all(|at| at.lanes < settings.streams);
-            let in_all = self.cluster.reserved + pace <= for_lanes(settings.bytes_per_second);
-            return if free && (in_all || self.cluster.lanes == 0) { Room::Now } else { Room::Later };
+        if waiting.priority.size > SMALL_BYTES {
+            let rate = lane_rate(settings, weight);
+            let free = uses().all(|usage| usage.lanes < settings.streams);
+            let fits_cluster_limit = self.cluster.reserved + rate <= lane_budget(settings.bytes_per_second);
+            return if free && (fits_cluster_limit || self.cluster.lanes == 0) {
+                PermitAvailability::Now
+            } else {
+                PermitAvailability::Later
+            };
         }
-        if uses().any(|at| at.slots >= SLOTS) {
-            return Room::Later;
+        if uses().any(|usage| usage.slots >= SLOTS) {
+            return PermitAvailability::Later;
         }
-        let paid = uses().map(|at| at.paid).fold(self.cluster.paid, Ord::max);
-        if paid <= now + AHEAD { Room::Now } else { Room::At(paid - AHEAD) }
+        let refilled_at = uses().map(|usage| usage.refilled_at).fold(self.cluster.refilled_at, Ord::max);
+        if refilled_at <= now + MAX_DEBT {
+            PermitAvailability::Now
+        } else {
+            PermitAvailability::At(refilled_at - MAX_DEBT)
+        }
     }
 
     /// When all these servers can begin a step, unless `slots` fit into one now.
     fn next_step(&self, servers: &[ServerId], slots: u64, now: Instant) -> Option<Instant> {
         let cycles = servers.iter().filter_map(|id| Some((self.duty.get(id)?, self.load(*id))));
-        let closed = cycles.filter(|(duty, _)| duty.beginning(now).is_none_or(|taken| taken + slots > SLOTS_OF_A_STEP));
+        let closed =
+            cycles.filter(|(duty, _)| duty.open_step_size(now).is_none_or(|taken| taken + slots > SLOTS_PER_STEP));
         let steps = closed.map(|(duty, load)| duty.next_step_after(f64::from(load) / f64::from(HEAVY_LOAD)));
         steps.max().filter(|at| *at > now)
     }
@@ -331,30 +357,35 @@ impl State {
     /// Reserves the capacity for a permit, and returns its rate in bytes per second.
     ///
     /// The charge to each server is divided by `weight`, so the share left for other work stays the same.
-    fn take(&mut self, settings: &ReplicationSettings, waiting: &Waiting, weight: u64, now: Instant) -> u64 {
-        let of = waiting.urgency;
-        let is_lane = of.size > SMALL_BYTES;
-        let pace = lane(settings, weight);
-        let take = |at: &mut Use, bytes_per_second: u64, weight: u64| {
+    fn take(&mut self, settings: &ReplicationSettings, waiting: &PermitRequest, weight: u64, now: Instant) -> u64 {
+        let priority = waiting.priority;
+        let is_lane = priority.size > SMALL_BYTES;
+        let rate = lane_rate(settings, weight);
+        let take = |usage: &mut BandwidthUsage, bytes_per_second: u64, weight: u64| {
             if is_lane {
-                at.lanes += 1;
-                at.reserved += pace / weight;
+                usage.lanes += 1;
+                usage.reserved += rate / weight;
             } else {
-                at.slots += waiting.slots;
+                usage.slots += waiting.slots;
                 let free = bytes_per_second
-                    .saturating_sub(at.reserved)
+                    .saturating_sub(usage.reserved)
                     .max(bytes_per_second / 4)
                     .max(1)
                     .saturating_mul(weight);
-                at.paid = at.paid.max(now) + Duration::from_secs_f64(of.size as f64 / free as f64);
+                usage.refilled_at =
+                    usage.refilled_at.max(now) + Duration::from_secs_f64(priority.size as f64 / free as f64);
             }
         };
         take(&mut self.cluster, settings.bytes_per_second, 1);
         for id in &waiting.servers {
-            take(self.servers.entry(*id).or_insert_with(|| Use::new(now)), settings.server_bytes_per_second, weight);
+            take(
+                self.servers.entry(*id).or_insert_with(|| BandwidthUsage::new(now)),
+                settings.server_bytes_per_second,
+                weight,
+            );
         }
         if is_lane {
-            pace
+            rate
         } else {
             settings.server_bytes_per_second.saturating_mul(weight).min(settings.bytes_per_second)
         }
@@ -362,39 +393,39 @@ impl State {
 }
 
 /// The most bandwidth that lanes may reserve: three quarters.
-const fn for_lanes(bytes_per_second: u64) -> u64 {
+const fn lane_budget(bytes_per_second: u64) -> u64 {
     bytes_per_second / 4 * 3
 }
 
 /// The rate of one lane: an equal share of a server's lane budget times `weight`, capped at the cluster's lane budget.
-fn lane(settings: &ReplicationSettings, weight: u64) -> u64 {
-    let of_server = for_lanes(settings.server_bytes_per_second) / u64::from(settings.streams.max(1));
-    let of_server = of_server.saturating_mul(weight);
-    of_server.min(for_lanes(settings.bytes_per_second)).max(1)
+fn lane_rate(settings: &ReplicationSettings, weight: u64) -> u64 {
+    let server_rate = lane_budget(settings.server_bytes_per_second) / u64::from(settings.streams.max(1));
+    let server_rate = server_rate.saturating_mul(weight);
+    server_rate.min(lane_budget(settings.bytes_per_second)).max(1)
 }
 
-impl Use {
+impl BandwidthUsage {
     const fn new(now: Instant) -> Self {
-        Self { paid: now, slots: 0, lanes: 0, reserved: 0 }
+        Self { refilled_at: now, slots: 0, lanes: 0, reserved: 0 }
     }
 
-    fn give_back(&mut self, place: &Place, pace: u64) {
-        if place.is_lane {
+    fn release(&mut self, permit: &RepairPermit, rate: u64) {
+        if permit.is_lane {
             self.lanes = self.lanes.saturating_sub(1);
-            self.reserved = self.reserved.saturating_sub(pace);
+            self.reserved = self.reserved.saturating_sub(rate);
         } else {
-            self.slots = self.slots.saturating_sub(place.slots);
+            self.slots = self.slots.saturating_sub(permit.slots);
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for RepairPermit {
     fn drop(&mut self) {
         let mut state = self.shared.lock();
-        state.cluster.give_back(self, self.bytes_per_second);
+        state.cluster.release(self, self.bytes_per_second);
         for id in &self.servers {
-            if let Some(at) = state.servers.get_mut(id) {
-                at.give_back(self, self.bytes_per_second / self.weight);
+            if let Some(usage) = state.servers.get_mut(id) {
+                usage.release(self, self.bytes_per_second / self.weight);
             }
         }
         for id in &self.stepping {

@@ -1,4 +1,5 @@
-//! How busy users keep the Raft log. Any file server may share its disk with a directory node, so this load counts for all.
+//! How busy users keep the Raft log. Any file server may share its disk with a directory node, so this load counts for
+//! all.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use tokio::time::Instant;
 /// Longer than the pauses of a person who works through a folder.
 const WINDOW: Duration = Duration::from_secs(5);
 /// Proposals within a window that make the log busy. A monitoring probe or a log shipper must not slow compaction.
-const BUSY: u64 = 10;
+const BUSY_PROPOSALS: u64 = 10;
 /// The disk time of a proposal: one sync of a hard disk.
 const PROPOSAL_SECONDS: f64 = 0.01;
 
@@ -28,8 +29,8 @@ impl LogLoad {
     /// The load from 0 to 100. `count` is the total of users' proposals.
     pub(super) fn percent(&mut self, count: u64, now: Instant) -> u8 {
         let (sampled, before) = std::mem::replace(&mut self.sample, (now, count));
-        let kept = WINDOW.saturating_sub(now - sampled).as_secs_f64() * self.average;
-        let cost = kept + count.saturating_sub(before) as f64 * PROPOSAL_SECONDS;
+        let retained = WINDOW.saturating_sub(now - sampled).as_secs_f64() * self.average;
+        let cost = retained + count.saturating_sub(before) as f64 * PROPOSAL_SECONDS;
         self.average = (cost / WINDOW.max(now - sampled).as_secs_f64()).min(1.0);
         (self.average * 100.0).round() as u8
     }
@@ -37,13 +38,13 @@ impl LogLoad {
 
 /// Whether users are making changes at all, for work that can wait.
 #[derive(Debug)]
-pub(super) struct LogUse {
+pub(super) struct LogActivity {
     /// The start of the current window, and the count of users' proposals then.
     window: (Instant, u64),
     busy_until: Instant,
 }
 
-impl LogUse {
+impl LogActivity {
     pub(super) const fn new(count: u64, now: Instant) -> Self {
         Self { window: (now, count), busy_until: now }
     }
@@ -51,7 +52,7 @@ impl LogUse {
     /// `count` is the total of users' proposals. It is sampled several times per window.
     pub(super) fn is_busy(&mut self, count: u64, now: Instant) -> bool {
         let (began, before) = self.window;
-        if count >= before + BUSY {
+        if count >= before + BUSY_PROPOSALS {
             *self = Self { window: (now, count), busy_until: now + WINDOW };
         } else if now >= began + WINDOW {
             self.window = (now, count);
@@ -67,7 +68,7 @@ mod tests {
     /// The seconds out of 30 at which the log is busy, given the count by then.
     fn busy(count: impl Fn(u64) -> u64) -> Vec<u64> {
         let start = Instant::now();
-        let mut log = LogUse::new(0, start);
+        let mut log = LogActivity::new(0, start);
         (0..30).filter(|second| log.is_busy(count(*second), start + Duration::from_secs(*second))).collect()
     }
 

@@ -4,9 +4,9 @@
 //! Start with `leader`, the loop that drives `scheduler`:
 //!
 //! ```text
-//! plan(state) → candidates → queue → workers: look at the record again → verify, copy server to server → commit
-//!                              │              as `limits` let them         (batched, conditional on blob and revision)
-//!                              the fewest copies first, then the smallest; large extents in lanes of their own
+//! plan(state) → candidates → queue → workers: read the current record  → verify, copy server to server → commit
+//!                              │              bounded by `limits`          (batched, conditional on blob and revision)
+//!                              the fewest copies first, then the smallest; large extents in separate lanes
 //! ```
 //!
 //! The job runs on the leader, and its queue, scan positions and work in flight may be lost at any time. The next
@@ -35,5 +35,5 @@ mod queue;
 pub(crate) mod rewind;
 mod scheduler;
 pub(crate) mod suspects;
-mod walk;
+mod sweep;
 mod worker;

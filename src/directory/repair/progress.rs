@@ -17,7 +17,7 @@ const RATE_STEP: Duration = Duration::from_millis(100);
 
 /// The part of the repair status that only the leader knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct JobStatus {
+pub(crate) struct RepairJobStatus {
     /// Files that are being repaired or moved.
     pub(crate) in_flight: u64,
     /// Bytes copied per second, over the last ten seconds.
@@ -27,11 +27,11 @@ pub(crate) struct JobStatus {
 }
 
 /// One node's repair counters, which persist across leadership changes.
-pub(crate) struct Progress {
+pub(crate) struct RepairProgress {
     pub(crate) copied_bytes: Counter,
     pub(crate) copied: Counter,
     pub(crate) verified: Counter,
-    pub(crate) mended: Counter,
+    pub(crate) repaired: Counter,
     pub(crate) failed: Counter,
     pub(crate) erased: Counter,
     pub(crate) round_seconds: Histogram,
@@ -46,7 +46,7 @@ pub(crate) struct Progress {
     recent: Mutex<VecDeque<(Instant, u64)>>,
 }
 
-impl Progress {
+impl RepairProgress {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         let buckets = [0.1, 1.0, 10.0, 30.0, 60.0, 300.0, 1800.0, 7200.0, 36000.0];
         Self {
@@ -58,7 +58,7 @@ impl Progress {
                 .counter("ringmaster_repair_copies_total", "Copies created by repairs that this node ran as leader"),
             verified: metrics
                 .counter("ringmaster_repair_verified_total", "Copies that were verified in place rather than copied"),
-            mended: metrics
+            repaired: metrics
                 .counter("ringmaster_repair_files_total", "Records whose copies were changed by a repair or a move"),
             failed: metrics.counter("ringmaster_repair_failures_total", "Failed repair attempts"),
             erased: metrics.counter("ringmaster_garbage_deleted_total", "Copies deleted from file servers"),
@@ -88,7 +88,7 @@ impl Progress {
         }
     }
 
-    pub(crate) fn copied(&self, bytes: u64) {
+    pub(crate) fn record_copy(&self, bytes: u64) {
         self.copied.inc();
         self.copied_bytes.inc_by(bytes);
         let mut recent = self.recent.lock();
@@ -101,7 +101,7 @@ impl Progress {
         }
     }
 
-    pub(crate) fn busy(&self, in_flight: usize, queued: usize) {
+    pub(crate) fn set_backlog(&self, in_flight: usize, queued: usize) {
         self.files.store(in_flight as u64, Ordering::Relaxed);
         self.in_flight.set(i64::try_from(in_flight).unwrap_or(i64::MAX));
         self.queued.set(i64::try_from(queued).unwrap_or(i64::MAX));
@@ -112,11 +112,11 @@ impl Progress {
     }
 
     /// The status according to this node's counters.
-    pub(crate) fn status(&self) -> JobStatus {
+    pub(crate) fn status(&self) -> RepairJobStatus {
         let recent = self.recent.lock();
         let within = recent.iter().filter(|(at, _)| at.elapsed() <= RATE_WINDOW);
         let bytes: u64 = within.map(|(_, bytes)| bytes).sum();
-        JobStatus {
+        RepairJobStatus {
             in_flight: self.files.load(Ordering::Relaxed),
             bytes_per_second: bytes / RATE_WINDOW.as_secs(),
             last_run_at_wall_ms: Some(self.last_run.load(Ordering::Relaxed)).filter(|at| *at > 0),
@@ -130,8 +130,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_rate_includes_every_small_copy() {
-        let progress = Progress::new(&Metrics::new());
-        (0..10_000).for_each(|_| progress.copied(10));
+        let progress = RepairProgress::new(&Metrics::new());
+        (0..10_000).for_each(|_| progress.record_copy(10));
         assert_eq!(progress.status().bytes_per_second, 10_000);
     }
 }

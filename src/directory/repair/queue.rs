@@ -5,24 +5,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::limits::{SLOTS, SMALL_BYTES, Urgency};
+use super::limits::{RepairPriority, SLOTS, SMALL_BYTES};
 use ringmaster_domain::ExtentAt;
-use ringmaster_domain::plan::OwedExtent;
+use ringmaster_domain::plan::PendingExtent;
 
 /// The queue capacity of each size class.
-pub(super) const LENGTH: usize = 512;
+pub(super) const CAPACITY: usize = 512;
 /// The lower bound of the limit on work in flight: slots for small extents, and a count of large extents.
-const LEAST_LOAD: [u64; 2] = [512, 8];
+const MIN_LOAD_LIMIT: [u64; 2] = [512, 8];
 /// The upper bound of the limit on work in flight. An estimate that keeps small extents within 64 MiB of this node's
 /// memory, or twice that while last copies overtake other work.
-const MOST_LOAD: [u64; 2] = [2048, 128];
+const MAX_LOAD_LIMIT: [u64; 2] = [2048, 128];
 /// Small extents start when this many slots are free, so that they share queries, calls and syncs. An estimate.
-const WAVE: u64 = 192;
+const WAVE_SLOTS: u64 = 192;
 
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(super) struct RepairQueue {
     /// Index 0 holds small extents and index 1 large ones, here and in the arrays below.
-    waiting: [BTreeMap<(Urgency, ExtentAt), OwedExtent>; 2],
+    waiting: [BTreeMap<(RepairPriority, ExtentAt), PendingExtent>; 2],
     /// The extents in flight, each with its load and whether it is a last copy.
     working: [BTreeMap<ExtentAt, (u64, bool)>; 2],
     load: [u64; 2],
@@ -30,33 +30,33 @@ pub(super) struct Queue {
     last_copy_load: [u64; 2],
     known: BTreeSet<ExtentAt>,
     /// Whether an extent was dropped because the queue was full. The next round finds it again.
-    left_out: bool,
+    overflowed: bool,
 }
 
-pub(super) fn urgency(extent: &OwedExtent) -> Urgency {
-    Urgency { is_move: extent.goal.is_some(), counted: extent.counted, size: extent.size }
+pub(super) fn priority(extent: &PendingExtent) -> RepairPriority {
+    RepairPriority { is_move: extent.goal.is_some(), valid_copies: extent.counted, size: extent.size }
 }
 
-fn lane(extent: &OwedExtent) -> usize {
+fn lane(extent: &PendingExtent) -> usize {
     usize::from(extent.size > SMALL_BYTES)
 }
 
-impl Queue {
+impl RepairQueue {
     /// Adds an extent unless it is already present. `force` ignores the capacity.
-    pub(super) fn add(&mut self, extent: OwedExtent, must: bool) {
+    pub(super) fn add(&mut self, extent: PendingExtent, force: bool) {
         let waiting = &mut self.waiting[lane(&extent)];
-        let overtakes = urgency(&extent).is_last_copy()
+        let overtakes = priority(&extent).is_last_copy()
             && waiting.last_key_value().is_some_and(|((last, _), _)| !last.is_last_copy());
-        let length = if overtakes { 2 * LENGTH } else { LENGTH };
-        if !must && waiting.len() >= length {
-            self.left_out = true;
+        let length = if overtakes { 2 * CAPACITY } else { CAPACITY };
+        if !force && waiting.len() >= length {
+            self.overflowed = true;
         } else if self.known.insert(extent.at) {
-            waiting.insert((urgency(&extent).rank(), extent.at), extent);
+            waiting.insert((priority(&extent).rank(), extent.at), extent);
         }
     }
 
     /// Whether the extent is queued or in flight.
-    pub(super) fn knows(&self, at: ExtentAt) -> bool {
+    pub(super) fn contains(&self, at: ExtentAt) -> bool {
         self.known.contains(&at)
     }
 
@@ -66,20 +66,23 @@ impl Queue {
 
     /// Takes the extents that can start now, given `servers` file servers with `streams` large transfers each. Small
     /// extents wait for a full wave of slots unless they are `overdue`.
-    pub(super) fn take(&mut self, servers: usize, streams: u32, overdue: bool) -> Vec<OwedExtent> {
+    pub(super) fn take(&mut self, servers: usize, streams: u32, overdue: bool) -> Vec<PendingExtent> {
         let mut taken = Vec::new();
-        for (lane, of_a_server) in [SLOTS, u64::from(streams)].into_iter().enumerate() {
+        for (lane, per_server) in [SLOTS, u64::from(streams)].into_iter().enumerate() {
             // Each transfer involves two servers.
-            let most = (servers as u64 * of_a_server / 2).clamp(LEAST_LOAD[lane], MOST_LOAD[lane]);
-            if lane == 0 && !overdue && self.competing_load(lane) + WAVE.min(self.waiting[lane].len() as u64) > most {
+            let limit = (servers as u64 * per_server / 2).clamp(MIN_LOAD_LIMIT[lane], MAX_LOAD_LIMIT[lane]);
+            if lane == 0
+                && !overdue
+                && self.competing_load(lane) + WAVE_SLOTS.min(self.waiting[lane].len() as u64) > limit
+            {
                 continue;
             }
-            while self.competing_load(lane) < most
+            while self.competing_load(lane) < limit
                 && let Some(((_, at), extent)) = self.waiting[lane].pop_first()
             {
-                let load = if lane == 0 { urgency(&extent).slots() } else { 1 };
+                let load = if lane == 0 { priority(&extent).slots() } else { 1 };
                 self.load[lane] += load;
-                let is_last_copy = urgency(&extent).is_last_copy();
+                let is_last_copy = priority(&extent).is_last_copy();
                 self.last_copy_load[lane] += if is_last_copy { load } else { 0 };
                 self.working[lane].insert(at, (load, is_last_copy));
                 taken.push(extent);
@@ -105,15 +108,15 @@ impl Queue {
     }
 
     /// How many more small extents fit.
-    pub(super) fn room(&self) -> usize {
-        LENGTH - self.waiting[0].len().min(LENGTH)
+    pub(super) fn free_capacity(&self) -> usize {
+        CAPACITY - self.waiting[0].len().min(CAPACITY)
     }
 
     /// Returns true once if the queue has overflowed and has capacity again.
-    pub(super) fn wants_left_out(&mut self) -> bool {
-        let wants = self.left_out && self.waiting[1].len() < LENGTH / 2;
-        self.left_out &= !wants;
-        wants
+    pub(super) fn take_overflow(&mut self) -> bool {
+        let needs_rescan = self.overflowed && self.waiting[1].len() < CAPACITY / 2;
+        self.overflowed &= !needs_rescan;
+        needs_rescan
     }
 
     pub(super) fn waiting(&self) -> usize {
@@ -130,14 +133,14 @@ mod tests {
     use super::*;
     use ringmaster_domain::ContentId;
 
-    fn extent(id: u128, counted: usize, size: u64) -> OwedExtent {
-        OwedExtent { at: ContentId(id).start(), counted, size, goal: None }
+    fn extent(id: u128, counted: usize, size: u64) -> PendingExtent {
+        PendingExtent { at: ContentId(id).start(), counted, size, goal: None }
     }
 
     #[test]
     fn the_fewest_copies_come_first_and_then_the_smallest() {
-        let mut queue = Queue::default();
-        let moved = OwedExtent { goal: Some(Vec::new()), ..extent(1, 0, 1) };
+        let mut queue = RepairQueue::default();
+        let moved = PendingExtent { goal: Some(Vec::new()), ..extent(1, 0, 1) };
         for extent in
             [moved, extent(2, 2, 1), extent(3, 1, SMALL_BYTES), extent(4, 1, 2), extent(5, 1, 1), extent(4, 0, 0)]
         {
@@ -150,7 +153,7 @@ mod tests {
     #[test]
     fn last_copies_get_all_their_workers_although_other_extents_fill_the_queue() {
         for size in [1, SMALL_BYTES + 1] {
-            let mut queue = Queue::default();
+            let mut queue = RepairQueue::default();
             let mut started = |ids: std::ops::Range<u128>, counted| {
                 ids.for_each(|id| queue.add(extent(id, counted, size), false));
                 queue.take(4, 2, false).len()
@@ -161,22 +164,25 @@ mod tests {
     }
 
     #[test]
-    fn small_ones_begin_in_waves_and_none_waits_long_for_one() {
-        let mut queue = Queue::default();
+    fn small_extents_start_in_waves_unless_overdue() {
+        let mut queue = RepairQueue::default();
         (0..2_000).for_each(|id| queue.add(extent(id, 1, 1), true));
         let mut working = queue.take(4, 2, false).into_iter();
         let mut after = |done: u64, overdue| {
             working.by_ref().take(done as usize).for_each(|extent| queue.done(extent.at));
             queue.take(4, 2, overdue).len() as u64
         };
-        assert_eq!([after(WAVE - 1, false), after(1, false), after(3, false), after(0, true)], [0, WAVE, 0, 3]);
+        assert_eq!(
+            [after(WAVE_SLOTS - 1, false), after(1, false), after(3, false), after(0, true)],
+            [0, WAVE_SLOTS, 0, 3]
+        );
     }
 
     #[test]
     fn larger_extents_are_started_in_smaller_numbers_so_that_memory_is_bounded() {
         const KIB: u64 = 1024;
         let started = |servers: usize, size: u64| {
-            let mut queue = Queue::default();
+            let mut queue = RepairQueue::default();
             (0..10_000).for_each(|id| queue.add(extent(id, 1, size), true));
             queue.take(servers, 2, false).len() as u64
         };
@@ -193,11 +199,11 @@ mod tests {
     }
 
     #[test]
-    fn however_many_are_large_the_small_ones_have_places_and_workers() {
-        let mut queue = Queue::default();
+    fn large_extents_do_not_starve_small_ones() {
+        let mut queue = RepairQueue::default();
         (0..10_000).for_each(|id| queue.add(extent(id, 0, 1 << 30), false));
-        assert_eq!((queue.waiting(), queue.room()), (LENGTH, LENGTH));
-        assert!(!queue.wants_left_out());
+        assert_eq!((queue.waiting(), queue.free_capacity()), (CAPACITY, CAPACITY));
+        assert!(!queue.take_overflow());
         queue.take(4, 2, false);
         assert_eq!(queue.working(), 8);
         queue.add(extent(20_000, 1, 1), false);
@@ -208,6 +214,6 @@ mod tests {
             queue.done(ContentId(id).start());
             queue.take(4, 2, false);
         }
-        assert!(queue.wants_left_out() && !queue.wants_left_out());
+        assert!(queue.take_overflow() && !queue.take_overflow());
     }
 }

@@ -14,8 +14,8 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 
 use crate::health::monitor::address;
-use crate::hooks::Bug;
-use crate::node::App;
+use crate::hooks::DirectoryBug;
+use crate::node::SharedNode;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{ReadStore, Schema, ServerId, command, query, safe_mode};
 use ringmaster_protocol::safe_mode::LogPosition;
@@ -28,12 +28,12 @@ const IDLE_PERIOD: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a silent file server or a missing leader can delay the start of a node.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
-const SERVERS_AT_ONCE: usize = 32;
+const MAX_CONCURRENT_EXCHANGES: usize = 32;
 
 /// Changes when there is something new that a rollback could lose. The log index would not do, because recording it
 /// raises it.
 #[derive(Default, PartialEq, Eq)]
-struct Activity {
+struct ClusterActivity {
     schema: Schema,
     era: u64,
     user_proposals: u64,
@@ -42,26 +42,26 @@ struct Activity {
 
 /// The servers that have confirmed a position since the activity last changed.
 #[derive(Default)]
-struct Confirmed {
-    activity: Activity,
+struct ConfirmedServers {
+    activity: ClusterActivity,
     servers: BTreeSet<ServerId>,
 }
 
 /// Looks for a rollback before a starting node serves clients, so that it issues no id of the lost history.
-pub(crate) async fn check_at_startup(node: &App) {
+pub(crate) async fn check_at_startup(node: &SharedNode) {
     if let Ok(own) = position(node).await {
         node.continuity.observe(&node.clock, own.era);
     }
     let Ok(servers) = node.handle().read_local(|store| query::servers(store)).await else { return };
-    let asking = exchange_with_all(node, servers.iter().map(address).collect(), LogPosition::default());
-    if tokio::time::timeout(STARTUP_TIMEOUT, asking).await.is_err() {
+    let exchanges = exchange_with_all(node, servers.iter().map(address).collect(), LogPosition::default());
+    if tokio::time::timeout(STARTUP_TIMEOUT, exchanges).await.is_err() {
         tracing::debug!("not all log positions were compared at startup: the leader compares the others");
     }
 }
 
 /// Exchanges positions with the file servers until it is dropped. An idle cluster sends nothing.
-pub(super) async fn watch(node: App) {
-    let mut confirmed = Confirmed::default();
+pub(super) async fn watch(node: SharedNode) {
+    let mut confirmed = ConfirmedServers::default();
     loop {
         let was_idle = round(&node, &mut confirmed).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "log positions were not exchanged with the file servers");
@@ -72,7 +72,7 @@ pub(super) async fn watch(node: App) {
 }
 
 /// Returns whether no server was due.
-async fn round(node: &App, confirmed: &mut Confirmed) -> anyhow::Result<bool> {
+async fn round(node: &SharedNode, confirmed: &mut ConfirmedServers) -> anyhow::Result<bool> {
     let user_proposals = node.handle().user_proposals();
     let read = |store: &dyn ReadStore| {
         Ok((query::servers(store)?, safe_mode::sent_positions(store)?, safe_mode::is_rolled_back(store)?))
@@ -81,9 +81,9 @@ async fn round(node: &App, confirmed: &mut Confirmed) -> anyhow::Result<bool> {
     // In this order, so that a position that is sent without a record precedes every record.
     let (own, schema) = (position(node).await?, node.handle().schema());
     let bytes_by_server = servers.iter().map(|server| (server.server_id, server.bytes)).collect();
-    let activity = Activity { schema, era: own.era, user_proposals, bytes_by_server };
+    let activity = ClusterActivity { schema, era: own.era, user_proposals, bytes_by_server };
     if confirmed.activity != activity {
-        *confirmed = Confirmed { activity, servers: BTreeSet::new() };
+        *confirmed = ConfirmedServers { activity, servers: BTreeSet::new() };
     }
     let due = servers.iter().filter(|server| server.is_serving() && !confirmed.servers.contains(&server.server_id));
     let due: Vec<_> = due.map(address).collect();
@@ -104,13 +104,14 @@ async fn round(node: &App, confirmed: &mut Confirmed) -> anyhow::Result<bool> {
 }
 
 /// Returns the servers with which the exchange succeeded.
-async fn exchange_with_all(node: &App, servers: Vec<ServerAddress>, sent: LogPosition) -> Vec<ServerAddress> {
+async fn exchange_with_all(node: &SharedNode, servers: Vec<ServerAddress>, sent: LogPosition) -> Vec<ServerAddress> {
     let mut exchanges: Vec<BoxFuture<'static, _>> = Vec::new();
     for at in servers {
         let node = node.clone();
         exchanges.push(async move { (exchange(&node, &at, sent).await, at) }.boxed());
     }
-    let (mut results, mut passed) = (stream::iter(exchanges).buffer_unordered(SERVERS_AT_ONCE).boxed(), Vec::new());
+    let (mut results, mut passed) =
+        (stream::iter(exchanges).buffer_unordered(MAX_CONCURRENT_EXCHANGES).boxed(), Vec::new());
     while let Some((result, at)) = results.next().await {
         match result {
             Ok(()) => passed.push(at),
@@ -124,37 +125,38 @@ async fn exchange_with_all(node: &App, servers: Vec<ServerAddress>, sent: LogPos
 ///
 /// # Errors
 /// When the server does not respond, or reveals a rollback. Nothing may be deleted there.
-pub(super) async fn check(node: &App, at: &ServerAddress) -> anyhow::Result<()> {
+pub(super) async fn check(node: &SharedNode, at: &ServerAddress) -> anyhow::Result<()> {
     exchange(node, at, LogPosition::default()).await
 }
 
-async fn exchange(node: &App, at: &ServerAddress, sent: LogPosition) -> anyhow::Result<()> {
+async fn exchange(node: &SharedNode, at: &ServerAddress, sent: LogPosition) -> anyhow::Result<()> {
     if node.handle().schema() < Schema::SECOND {
         return Ok(());
     }
     let (server_id, call) = (at.server_id, node.repair_blobs.exchange_position(at, sent));
     let seen = tokio::time::timeout(TIMEOUT, call).await.context("the file server does not respond")??;
-    let Some(seen) = seen.filter(|_| !Bug::NoRewindCheck.is_injected()) else { return Ok(()) };
+    let Some(seen) = seen.filter(|_| !DirectoryBug::NoRewindCheck.is_injected()) else { return Ok(()) };
     if seen <= highest_sent(node, server_id).await? {
         return Ok(());
     }
     // This node may only lag behind a newer leader, which a linearizable read rules out.
     let is_reported = node.handle().read(move |store| safe_mode::is_rollback_reported(store, seen.era)).await?;
     let own = highest_sent(node, server_id).await?;
-    let is_news = seen > own && !is_reported;
-    if is_news {
+    let is_new_rollback = seen > own && !is_reported;
+    if is_new_rollback {
         tracing::error!(%server_id, ?seen, ?own, "the directory is older than its file servers: safe mode is turned on");
         let LogPosition { era, index, .. } = own;
         let report = command::ReportRewind { server_id, era, index, seen_era: seen.era, seen_index: seen.index };
         node.command(report.into()).await.map_err(|error| anyhow!(error.detail))?;
     }
     // Once the rollback is reported, safe mode forbids deletions.
-    ensure!(!is_news, "the file server has seen a later log position");
+    ensure!(!is_new_rollback, "the file server has seen a later log position");
     Ok(())
 }
 
-/// The highest position that a file server can hold unless there was a rollback. Earlier eras were accepted by an operator.
-async fn highest_sent(node: &App, server_id: ServerId) -> anyhow::Result<LogPosition> {
+/// The highest position that a file server can hold unless there was a rollback. Earlier eras were accepted by an
+/// operator.
+async fn highest_sent(node: &SharedNode, server_id: ServerId) -> anyhow::Result<LogPosition> {
     let records = node.handle().read_local(|store| safe_mode::sent_positions(store)).await?;
     let own = position(node).await?;
     let record = records.get(&server_id).map(|sent| LogPosition::new(sent.era, sent.index));
@@ -162,7 +164,7 @@ async fn highest_sent(node: &App, server_id: ServerId) -> anyhow::Result<LogPosi
 }
 
 /// The position that this node has applied.
-pub(super) async fn position(node: &App) -> anyhow::Result<LogPosition> {
+pub(super) async fn position(node: &SharedNode) -> anyhow::Result<LogPosition> {
     let era = node.handle().read_local(|store| safe_mode::era(store)).await?;
     Ok(LogPosition::new(era, node.handle().status().applied_index.unwrap_or(0)))
 }

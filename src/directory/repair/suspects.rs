@@ -13,33 +13,35 @@ use ringmaster_domain::CopyAt;
 
 /// Each check may read a whole copy from disk. Excess checks are skipped, since the next read or scrub finds the damage
 /// again.
-const LOOKS: usize = 4;
+const MAX_CONCURRENT_CHECKS: usize = 4;
 /// A copy is checked at most once in this time, which usually suffices for a repair.
-const QUIET: Duration = Duration::from_secs(60);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of recent checks that are remembered.
-const REMEMBERED: usize = 1024;
+const MAX_RECENT: usize = 1024;
 
 /// The running and recent checks that failed reads have triggered.
-pub(crate) struct Suspects {
+pub(crate) struct SuspectCopies {
     slots: Arc<Semaphore>,
-    lately: Mutex<BTreeMap<CopyAt, Instant>>,
+    recent: Mutex<BTreeMap<CopyAt, Instant>>,
 }
 
-impl Suspects {
+impl SuspectCopies {
     pub(crate) fn new() -> Self {
-        Self { slots: Arc::new(Semaphore::new(LOOKS)), lately: Mutex::default() }
+        Self { slots: Arc::new(Semaphore::new(MAX_CONCURRENT_CHECKS)), recent: Mutex::default() }
     }
 
     /// A permit to check the copy; `None` if it was checked recently or too many checks are running.
-    pub(crate) fn turn(&self, copy: CopyAt) -> Option<OwnedSemaphorePermit> {
-        let mut lately = self.lately.lock();
-        lately.retain(|_, at| at.elapsed() < tuned_delay("pause between checks of a copy", QUIET, 2_000..=20_000));
-        if lately.contains_key(&copy) || lately.len() >= REMEMBERED {
+    pub(crate) fn try_begin_check(&self, copy: CopyAt) -> Option<OwnedSemaphorePermit> {
+        let mut recent = self.recent.lock();
+        recent.retain(|_, at| {
+            at.elapsed() < tuned_delay("pause between checks of a copy", RECHECK_INTERVAL, 2_000..=20_000)
+        });
+        if recent.contains_key(&copy) || recent.len() >= MAX_RECENT {
             return None;
         }
-        let turn = self.slots.clone().try_acquire_owned().ok()?;
-        lately.insert(copy, Instant::now());
-        Some(turn)
+        let permit = self.slots.clone().try_acquire_owned().ok()?;
+        recent.insert(copy, Instant::now());
+        Some(permit)
     }
 }
 
@@ -53,12 +55,12 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_looked_at_once_and_few_at_once() {
-        let doubts = Suspects::new();
-        let turns: Vec<_> = (0..8).filter_map(|id| doubts.turn(copy(id))).collect();
-        assert_eq!(turns.len(), LOOKS);
-        drop(turns);
-        assert!(doubts.turn(copy(0)).is_none(), "it was looked at just now");
-        assert!(doubts.turn(copy(7)).is_some(), "it was let go for want of a slot");
+    fn checks_are_deduplicated_and_bounded() {
+        let suspects = SuspectCopies::new();
+        let permits: Vec<_> = (0..8).filter_map(|id| suspects.try_begin_check(copy(id))).collect();
+        assert_eq!(permits.len(), MAX_CONCURRENT_CHECKS);
+        drop(permits);
+        assert!(suspects.try_begin_check(copy(0)).is_none(), "it was looked at just now");
+        assert!(suspects.try_begin_check(copy(7)).is_some(), "it was let go for want of a slot");
     }
 }

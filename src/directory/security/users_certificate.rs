@@ -15,18 +15,18 @@ use parking_lot::RwLock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use ringmaster_listener::Handshake;
+use ringmaster_listener::TlsConfigSource;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::task;
 use ringmaster_telemetry::{Counter, Metrics};
-use ringmaster_trust::Pair;
+use ringmaster_trust::CertificateKeyPair;
 
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// File metadata that reveals a change without reading the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Trace {
+struct FileFingerprint {
     inode: u64,
     size: u64,
     changed: (i64, i64),
@@ -34,16 +34,16 @@ struct Trace {
 
 /// A node's user-facing certificate. Dropping it stops watching the files.
 pub(crate) struct UsersCertificate {
-    kept: Arc<Kept>,
-    reload: Reload,
-    looking: JoinHandle<()>,
+    state: Arc<CertificateState>,
+    reload: CertificateReloadHandle,
+    watcher: JoinHandle<()>,
 }
 
 /// Triggers an immediate reload of the certificate files.
 #[derive(Clone, Debug)]
-pub(crate) struct Reload(mpsc::Sender<oneshot::Sender<()>>);
+pub(crate) struct CertificateReloadHandle(mpsc::Sender<oneshot::Sender<()>>);
 
-impl Reload {
+impl CertificateReloadHandle {
     /// Reloads the files and waits for completion. The result is logged.
     pub(crate) async fn now(&self) {
         let (done, read) = oneshot::channel();
@@ -54,14 +54,14 @@ impl Reload {
     }
 }
 
-struct Kept {
+struct CertificateState {
     certificate: PathBuf,
     key: PathBuf,
     clock: SharedClock,
-    shown: RwLock<Pair>,
+    current: RwLock<CertificateKeyPair>,
     /// Whether the last reload failed.
     refused: AtomicBool,
-    exchanged: Counter,
+    reloads: Counter,
 }
 
 impl UsersCertificate {
@@ -73,99 +73,113 @@ impl UsersCertificate {
         clock: SharedClock,
         metrics: &Metrics,
     ) -> anyhow::Result<Self> {
-        let traces = Kept::traces(&certificate, &key);
-        let pair = Pair::read(&certificate, &key)?;
-        let exchanged =
+        let fingerprints = CertificateState::fingerprints(&certificate, &key);
+        let pair = CertificateKeyPair::read(&certificate, &key)?;
+        let reloads =
             metrics.counter("ringmaster_tls_certificate_reloads_total", "Reloads of the user-facing TLS certificate");
-        let kept =
-            Arc::new(Kept { certificate, key, clock, shown: RwLock::new(pair), refused: false.into(), exchanged });
-        let days = Arc::clone(&kept);
+        let state = Arc::new(CertificateState {
+            certificate,
+            key,
+            clock,
+            current: RwLock::new(pair),
+            refused: false.into(),
+            reloads,
+        });
+        let days = Arc::clone(&state);
         metrics.observe_gauge(
             "ringmaster_tls_certificate_days",
             "Full days until the user-facing TLS certificate expires; negative once it has expired",
             move || days.days_left().unwrap_or(i64::MAX),
         );
-        let refused = Arc::clone(&kept);
+        let refused = Arc::clone(&state);
         metrics.observe_gauge(
             "ringmaster_tls_certificate_refused",
             "1 while the TLS certificate files are unusable and the previous certificate is still served",
             move || i64::from(refused.refused.load(Ordering::Relaxed)),
         );
-        if kept.days_left().is_some_and(|days| days < 0) {
+        if state.days_left().is_some_and(|days| days < 0) {
             tracing::error!("the user-facing TLS certificate has expired, and clients reject it: renew it");
         }
-        let (asks, asked) = mpsc::channel(1);
-        let looking = task::spawn(look(Arc::clone(&kept), traces, asked));
-        Ok(Self { kept, reload: Reload(asks), looking })
+        let (sender, receiver) = mpsc::channel(1);
+        let watcher = task::spawn(watch_files(Arc::clone(&state), fingerprints, receiver));
+        Ok(Self { state, reload: CertificateReloadHandle(sender), watcher })
     }
 
-    pub(crate) fn reload(&self) -> Reload {
+    pub(crate) fn reload(&self) -> CertificateReloadHandle {
         self.reload.clone()
     }
 
     /// Supplies the current certificate to each TLS handshake.
-    pub(crate) fn handshake(&self) -> Handshake {
-        let kept = Arc::clone(&self.kept);
-        Arc::new(move || Arc::clone(&kept.shown().config))
+    pub(crate) fn handshake(&self) -> TlsConfigSource {
+        let state = Arc::clone(&self.state);
+        Arc::new(move || Arc::clone(&state.current().config))
     }
 }
 
 impl Drop for UsersCertificate {
     fn drop(&mut self) {
-        self.looking.abort();
+        self.watcher.abort();
     }
 }
 
-async fn look(kept: Arc<Kept>, mut read: Option<[Trace; 2]>, mut asks: mpsc::Receiver<oneshot::Sender<()>>) {
+async fn watch_files(
+    state: Arc<CertificateState>,
+    mut read: Option<[FileFingerprint; 2]>,
+    mut requests: mpsc::Receiver<oneshot::Sender<()>>,
+) {
     let mut before = read;
     loop {
-        let asked = tokio::select! {
-            Some(asked) = asks.recv() => Some(asked),
-            () = tokio::time::sleep(LOOK) => None,
+        let request = tokio::select! {
+            Some(request) = requests.recv() => Some(request),
+            () = tokio::time::sleep(POLL_INTERVAL) => None,
         };
-        let now = Kept::traces(&kept.certificate, &kept.key);
+        let now = CertificateState::fingerprints(&state.certificate, &state.key);
         let settled = now == before && now != read;
         before = now;
-        if asked.is_some() || settled {
+        if request.is_some() || settled {
             read = now;
-            let reading = Arc::clone(&kept);
+            let reading = Arc::clone(&state);
             // A disk may be slow.
-            if task::spawn_blocking(move || reading.exchange()).await.is_err() {
+            if task::spawn_blocking(move || reading.reload()).await.is_err() {
                 tracing::error!("the certificate reload task failed: this is a bug");
             }
         }
-        if let Some(asked) = asked {
+        if let Some(request) = request {
             // The requester may have stopped waiting.
-            let _ = asked.send(());
+            let _ = request.send(());
         }
     }
 }
 
-impl Kept {
+impl CertificateState {
     /// `None` if either file is missing.
-    fn traces(certificate: &PathBuf, key: &PathBuf) -> Option<[Trace; 2]> {
-        let trace = |path: &PathBuf| {
+    fn fingerprints(certificate: &PathBuf, key: &PathBuf) -> Option<[FileFingerprint; 2]> {
+        let fingerprint = |path: &PathBuf| {
             let found = std::fs::metadata(path).ok()?;
-            Some(Trace { inode: found.ino(), size: found.size(), changed: (found.ctime(), found.ctime_nsec()) })
+            Some(FileFingerprint {
+                inode: found.ino(),
+                size: found.size(),
+                changed: (found.ctime(), found.ctime_nsec()),
+            })
         };
-        Some([trace(certificate)?, trace(key)?])
+        Some([fingerprint(certificate)?, fingerprint(key)?])
     }
 
-    fn shown(&self) -> parking_lot::RwLockReadGuard<'_, Pair> {
-        self.shown.read()
+    fn current(&self) -> parking_lot::RwLockReadGuard<'_, CertificateKeyPair> {
+        self.current.read()
     }
 
     fn days_left(&self) -> Option<i64> {
-        days(self.shown().ends_ms?, self.clock.agreed_ms())
+        days(self.current().ends_ms?, self.clock.agreed_ms())
     }
 
-    fn exchange(&self) {
+    fn reload(&self) {
         match self.read() {
             Ok(pair) => {
                 let days = pair.ends_ms.and_then(|ends| days(ends, self.clock.agreed_ms()));
-                *self.shown.write() = pair;
+                *self.current.write() = pair;
                 self.refused.store(false, Ordering::Relaxed);
-                self.exchanged.inc();
+                self.reloads.inc();
                 tracing::info!(days, "reloaded the user-facing TLS certificate");
             }
             Err(error) => {
@@ -179,10 +193,10 @@ impl Kept {
         }
     }
 
-    fn read(&self) -> anyhow::Result<Pair> {
-        let pair = Pair::read(&self.certificate, &self.key)?;
-        let runs_out = pair.ends_ms.unwrap_or(u64::MAX);
-        if runs_out <= self.clock.agreed_ms() && self.shown().ends_ms.unwrap_or(u64::MAX) > runs_out {
+    fn read(&self) -> anyhow::Result<CertificateKeyPair> {
+        let pair = CertificateKeyPair::read(&self.certificate, &self.key)?;
+        let expires_ms = pair.ends_ms.unwrap_or(u64::MAX);
+        if expires_ms <= self.clock.agreed_ms() && self.current().ends_ms.unwrap_or(u64::MAX) > expires_ms {
             bail!("the certificate in {} has expired: replace it with a valid one", self.certificate.display());
         }
         Ok(pair)

@@ -1,21 +1,22 @@
 //! Finds the CORS rules for a request that is not authenticated, because a browser cannot sign its preflight.
 
 use crate::error::ApiResult;
-use crate::node::App;
-use ringmaster_domain::rows::{Cors, ProgramKey};
-use ringmaster_domain::{Fault, ReadStore, Scoped, query};
+use crate::node::SharedNode;
+use ringmaster_domain::rows::{AccessKeyRow, Cors};
+use ringmaster_domain::{Fault, ReadStore, ScopedStore, query};
 
-/// The rules of the bucket that `name` means to the holder of `access_key`, or else of the bucket that has published it.
+/// The rules of the bucket that `name` means to the holder of `access_key`, or else of the bucket that has published
+/// it.
 ///
 /// The rules grant no access, so this node's own state is recent enough, and nobody has to prove the key.
 ///
 /// # Errors
 /// When the node cannot read its state.
-pub async fn rules(node: &App, access_key: Option<&str>, name: &str) -> ApiResult<Option<Cors>> {
-    let (key, name, now) = (access_key.and_then(ProgramKey::key_of), name.to_owned(), node.handle().cluster_time());
+pub async fn rules(node: &SharedNode, access_key: Option<&str>, name: &str) -> ApiResult<Option<Cors>> {
+    let (key, name, now) = (access_key.and_then(AccessKeyRow::key_of), name.to_owned(), node.handle().cluster_time());
     let find = move |store: &dyn ReadStore| -> Result<Option<Cors>, Fault> {
         let bucket = match key.map(|key| query::access_key(store, key, now)).transpose()?.flatten() {
-            Some(key) => query::resolve_bucket(&Scoped::new(store, key.scope), Some(key.scope.user), &name)?,
+            Some(key) => query::resolve_bucket(&ScopedStore::new(store, key.scope), Some(key.scope.user), &name)?,
             None => query::resolve_bucket(store, None, &name)?,
         };
         bucket.map_or(Ok(None), |bucket| query::bucket_cors(store, bucket.file_id))

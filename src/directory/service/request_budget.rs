@@ -10,22 +10,22 @@ use ringmaster_telemetry::{Counter, Metrics};
 
 /// The budget of one process. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Budget(Arc<Inner>);
+pub struct RequestMemoryBudget(Arc<RequestMemoryUsage>);
 
 #[derive(Debug)]
-struct Inner {
-    most: u64,
+struct RequestMemoryUsage {
+    max_bytes: u64,
     held: AtomicU64,
     refused: Counter,
 }
 
-impl Budget {
-    pub(crate) fn new(most: u64, metrics: &Metrics) -> Self {
+impl RequestMemoryBudget {
+    pub(crate) fn new(max_bytes: u64, metrics: &Metrics) -> Self {
         let refused = metrics.counter(
             "ringmaster_unfinished_refused_total",
             "Requests refused because partially received requests had reached their memory limit",
         );
-        let budget = Self(Arc::new(Inner { most, held: AtomicU64::new(0), refused }));
+        let budget = Self(Arc::new(RequestMemoryUsage { max_bytes, held: AtomicU64::new(0), refused }));
         let held = budget.clone();
         metrics.observe_gauge("ringmaster_unfinished_bytes", "Bytes held by partially received requests", move || {
             i64::try_from(held.0.held.load(Ordering::Relaxed)).unwrap_or(i64::MAX)
@@ -33,28 +33,28 @@ impl Budget {
         budget
     }
 
-    pub fn begin(&self) -> Unfinished {
-        Unfinished { budget: self.clone(), bytes: Vec::new() }
+    pub fn begin(&self) -> PartialRequest {
+        PartialRequest { budget: self.clone(), bytes: Vec::new() }
     }
 }
 
 /// The bytes received so far for one request.
 #[derive(Debug)]
-pub struct Unfinished {
-    budget: Budget,
+pub struct PartialRequest {
+    budget: RequestMemoryBudget,
     bytes: Vec<u8>,
 }
 
-impl Unfinished {
+impl PartialRequest {
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
     /// # Errors
     /// When the chunk would exceed the budget.
-    pub fn add(&mut self, piece: &[u8]) -> ApiResult<()> {
-        let (inner, more) = (&self.budget.0, piece.len() as u64);
-        if inner.held.fetch_add(more, Ordering::Relaxed) + more > inner.most {
+    pub fn add(&mut self, chunk: &[u8]) -> ApiResult<()> {
+        let (inner, more) = (&self.budget.0, chunk.len() as u64);
+        if inner.held.fetch_add(more, Ordering::Relaxed) + more > inner.max_bytes {
             inner.held.fetch_sub(more, Ordering::Relaxed);
             inner.refused.inc();
             return Err(ApiError::new(
@@ -63,12 +63,12 @@ impl Unfinished {
                  or use another node",
             ));
         }
-        self.bytes.extend_from_slice(piece);
+        self.bytes.extend_from_slice(chunk);
         Ok(())
     }
 }
 
-impl Drop for Unfinished {
+impl Drop for PartialRequest {
     fn drop(&mut self) {
         self.budget.0.held.fetch_sub(self.bytes.len() as u64, Ordering::Relaxed);
     }
@@ -79,8 +79,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_dropped_gives_its_room_back() {
-        let budget = Budget::new(10, &Metrics::new());
+    fn dropping_a_request_releases_its_bytes() {
+        let budget = RequestMemoryBudget::new(10, &Metrics::new());
         let (mut one, mut other) = (budget.begin(), budget.begin());
         one.add(b"123456").expect("there is room");
         other.add(b"1234").expect("there is room");

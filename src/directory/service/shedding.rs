@@ -16,7 +16,7 @@ use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Gauge, Metrics};
 
 /// The kind of work that a request causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
+pub enum RequestClass {
     /// Calls of members, operators and monitoring, which are never shed.
     Cluster,
     /// A few rows, or the beginning of a file.
@@ -34,12 +34,12 @@ pub enum Class {
     Logins,
 }
 
-impl Class {
+impl RequestClass {
     const LIMITED: [Self; 6] =
         [Self::Reads, Self::Writes, Self::Uploads, Self::Downloads, Self::Listings, Self::Logins];
 
     /// A user's requests in flight are limited to the free slots divided by this.
-    const fn left_to_others(self) -> u64 {
+    const fn user_share_divisor(self) -> u64 {
         // Each download holds about a mebibyte here while its client is not reading.
         if matches!(self, Self::Downloads) { 3 } else { 1 }
     }
@@ -56,27 +56,27 @@ impl Class {
         }
     }
 
-    const fn most(self, rules: &ringmaster_config::Shedding) -> u64 {
+    const fn max_in_flight(self, config: &ringmaster_config::SheddingSection) -> u64 {
         match self {
             Self::Cluster => u64::MAX,
-            Self::Reads => rules.reads,
-            Self::Writes => rules.writes,
-            Self::Uploads => rules.uploads,
-            Self::Downloads => rules.downloads,
-            Self::Listings => rules.listings,
-            Self::Logins => rules.logins,
+            Self::Reads => config.reads,
+            Self::Writes => config.writes,
+            Self::Uploads => config.uploads,
+            Self::Downloads => config.downloads,
+            Self::Listings => config.listings,
+            Self::Logins => config.logins,
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Of {
+struct RequestClassLabels {
     class: &'static str,
 }
 
 /// Counts and limits a node's requests in flight, by class.
-pub struct Shedding {
-    classes: Vec<(Class, Arc<Limit>)>,
+pub struct LoadShedder {
+    classes: Vec<(RequestClass, Arc<RequestClassLimit>)>,
     /// The number of uploads in progress, for each upload link that has any.
     link_uploads: Mutex<HashMap<AccessKey, u32>>,
 }
@@ -99,53 +99,53 @@ impl Drop for LinkUploadSlot<'_> {
     }
 }
 
-struct Limit {
-    class: Class,
-    most: u64,
-    now: Mutex<Now>,
-    shown: Gauge,
+struct RequestClassLimit {
+    class: RequestClass,
+    max_in_flight: u64,
+    counts: Mutex<InFlightCounts>,
+    gauge: Gauge,
     shed: Counter,
 }
 
 #[derive(Default)]
-struct Now {
-    all: u64,
+struct InFlightCounts {
+    total: u64,
     /// Requests in flight per user, where the user is known.
     users: HashMap<UserId, u64>,
 }
 
 /// Holds a request's slot until it is dropped.
-pub struct InFlightRequest(Arc<Place>);
+pub struct InFlightRequest(Arc<RequestSlot>);
 
 /// Assigns a request's slot to its user after authentication.
 #[derive(Clone)]
-pub struct Claim(Arc<Place>);
+pub struct RequestSlotClaim(Arc<RequestSlot>);
 
-struct Place {
-    limit: Arc<Limit>,
-    whose: Mutex<Whose>,
+struct RequestSlot {
+    limit: Arc<RequestClassLimit>,
+    owner: Mutex<RequestSlotOwner>,
 }
 
 #[derive(Clone, Copy)]
-enum Whose {
+enum RequestSlotOwner {
     Unknown,
     User(UserId),
     /// The user was at the per-user limit. A later assignment may succeed.
     Refused,
     /// The request has finished.
-    Nobody,
+    Released,
 }
 
-impl Limit {
-    fn now(&self) -> MutexGuard<'_, Now> {
-        self.now.lock()
+impl RequestClassLimit {
+    fn counts(&self) -> MutexGuard<'_, InFlightCounts> {
+        self.counts.lock()
     }
 
     /// Counts a request for `user`, who may hold at most as many slots as remain free, or a fraction of that. One user
     /// thus gets at most half, and slots remain for others.
-    fn add(&self, now: &mut Now, user: UserId, free: u64) -> Result<(), ApiError> {
-        let own = now.users.entry(user).or_default();
-        if *own >= free.div_ceil(self.class.left_to_others()) {
+    fn add(&self, counts: &mut InFlightCounts, user: UserId, free: u64) -> Result<(), ApiError> {
+        let own = counts.users.entry(user).or_default();
+        if *own >= free.div_ceil(self.class.user_share_divisor()) {
             let detail = format!(
                 "you have reached this node's per-user limit on concurrent {}, and nothing was done: try again in a \
                  second, or use another node",
@@ -158,8 +158,8 @@ impl Limit {
     }
 
     fn begin(self: &Arc<Self>, user: Option<UserId>) -> Result<InFlightRequest, ApiError> {
-        let mut now = self.now();
-        if now.all >= self.most {
+        let mut counts = self.counts();
+        if counts.total >= self.max_in_flight {
             self.shed.inc();
             let detail = format!(
                 "this node has reached its limit on concurrent {}, and nothing was done: try again in a second, or use \
@@ -168,88 +168,98 @@ impl Limit {
             );
             return Err(ApiError::new(Code::Overloaded, detail));
         }
-        let free = self.most - now.all;
-        let whose = match user {
+        let free = self.max_in_flight - counts.total;
+        let owner = match user {
             Some(user) => {
-                self.add(&mut now, user, free).inspect_err(|_| _ = self.shed.inc())?;
-                Whose::User(user)
+                self.add(&mut counts, user, free).inspect_err(|_| _ = self.shed.inc())?;
+                RequestSlotOwner::User(user)
             }
-            None => Whose::Unknown,
+            None => RequestSlotOwner::Unknown,
         };
-        now.all += 1;
-        self.shown.inc();
-        Ok(InFlightRequest(Arc::new(Place { limit: Arc::clone(self), whose: Mutex::new(whose) })))
+        counts.total += 1;
+        self.gauge.inc();
+        Ok(InFlightRequest(Arc::new(RequestSlot { limit: Arc::clone(self), owner: Mutex::new(owner) })))
     }
 }
 
-impl Place {
-    fn whose(&self) -> MutexGuard<'_, Whose> {
-        self.whose.lock()
+impl RequestSlot {
+    fn owner(&self) -> MutexGuard<'_, RequestSlotOwner> {
+        self.owner.lock()
     }
 }
 
-impl Claim {
+impl RequestSlotClaim {
     /// Counts the request against `user`. Only the first successful call has an effect.
     ///
     /// # Errors
     /// When the user is at the per-user limit.
-    pub(crate) fn is_of(&self, user: UserId) -> Result<(), ApiError> {
-        let mut whose = self.0.whose();
-        let is_first = match *whose {
-            Whose::Unknown => true,
-            Whose::Refused => false,
-            Whose::User(_) | Whose::Nobody => return Ok(()),
+    pub(crate) fn assign_to(&self, user: UserId) -> Result<(), ApiError> {
+        let mut owner = self.0.owner();
+        let is_first = match *owner {
+            RequestSlotOwner::Unknown => true,
+            RequestSlotOwner::Refused => false,
+            RequestSlotOwner::User(_) | RequestSlotOwner::Released => return Ok(()),
         };
         let limit = &self.0.limit;
-        let mut now = limit.now();
+        let mut counts = limit.counts();
         // The request's own slot is already in the total, but counts as free here.
-        let free = (limit.most + 1).saturating_sub(now.all);
-        let added = limit.add(&mut now, user, free);
+        let free = (limit.max_in_flight + 1).saturating_sub(counts.total);
+        let added = limit.add(&mut counts, user, free);
         if added.is_err() && is_first {
             limit.shed.inc();
         }
-        *whose = if added.is_ok() { Whose::User(user) } else { Whose::Refused };
+        *owner = if added.is_ok() { RequestSlotOwner::User(user) } else { RequestSlotOwner::Refused };
         added
     }
 }
 
 impl InFlightRequest {
-    pub fn claim(&self) -> Claim {
-        Claim(Arc::clone(&self.0))
+    pub fn claim(&self) -> RequestSlotClaim {
+        RequestSlotClaim(Arc::clone(&self.0))
     }
 }
 
 impl Drop for InFlightRequest {
     fn drop(&mut self) {
-        let whose = std::mem::replace(&mut *self.0.whose(), Whose::Nobody);
-        let mut now = self.0.limit.now();
-        now.all -= 1;
-        if let Whose::User(user) = whose
-            && let Some(own) = now.users.get_mut(&user)
+        let owner = std::mem::replace(&mut *self.0.owner(), RequestSlotOwner::Released);
+        let mut counts = self.0.limit.counts();
+        counts.total -= 1;
+        if let RequestSlotOwner::User(user) = owner
+            && let Some(own) = counts.users.get_mut(&user)
         {
             *own -= 1;
             // A map of all users who ever called would only grow.
             if *own == 0 {
-                now.users.remove(&user);
+                counts.users.remove(&user);
             }
         }
-        self.0.limit.shown.dec();
+        self.0.limit.gauge.dec();
     }
 }
 
-impl Shedding {
-    pub(crate) fn new(rules: &ringmaster_config::Shedding, metrics: &Metrics) -> Self {
-        let shown: Family<Of, Gauge> = metrics.gauges("ringmaster_requests_in_hand", "Requests in flight, by class");
-        let shed: Family<Of, Counter> = metrics.counters(
+impl LoadShedder {
+    pub(crate) fn new(config: &ringmaster_config::SheddingSection, metrics: &Metrics) -> Self {
+        let gauge: Family<RequestClassLabels, Gauge> =
+            metrics.gauges("ringmaster_requests_in_hand", "Requests in flight, by class");
+        let shed: Family<RequestClassLabels, Counter> = metrics.counters(
             "ringmaster_requests_shed_total",
             "Requests rejected because their class or their user had reached the limit on requests in flight",
         );
-        let limit = |class: Class| {
-            let of = Of { class: class.name() };
-            let (shown, shed) = (shown.get_or_create(&of).clone(), shed.get_or_create(&of).clone());
-            (class, Arc::new(Limit { class, most: class.most(rules), now: Mutex::default(), shown, shed }))
+        let limit = |class: RequestClass| {
+            let labels = RequestClassLabels { class: class.name() };
+            let (gauge, shed) = (gauge.get_or_create(&labels).clone(), shed.get_or_create(&labels).clone());
+            (
+                class,
+                Arc::new(RequestClassLimit {
+                    class,
+                    max_in_flight: class.max_in_flight(config),
+                    counts: Mutex::default(),
+                    gauge,
+                    shed,
+                }),
+            )
         };
-        Self { classes: Class::LIMITED.into_iter().map(limit).collect(), link_uploads: Mutex::default() }
+        Self { classes: RequestClass::LIMITED.into_iter().map(limit).collect(), link_uploads: Mutex::default() }
     }
 
     /// Counts an upload through a link until the result is dropped.
@@ -274,12 +284,12 @@ impl Shedding {
     /// When the class or the user is at its limit.
     pub async fn begin(
         &self,
-        class: Class,
+        class: RequestClass,
         user: impl Future<Output = Option<UserId>>,
     ) -> Result<Option<InFlightRequest>, ApiError> {
         let Some(limit) = self.limit(class) else { return Ok(None) };
-        let is_calm = limit.now().all < limit.most / 2;
-        let user = if is_calm { None } else { user.await };
+        let is_lightly_loaded = limit.counts().total < limit.max_in_flight / 2;
+        let user = if is_lightly_loaded { None } else { user.await };
         limit.begin(user).map(Some)
     }
 
@@ -287,11 +297,11 @@ impl Shedding {
     ///
     /// # Errors
     /// When the class or the user is at its limit.
-    pub(crate) fn begin_for(&self, class: Class, user: UserId) -> Result<Option<InFlightRequest>, ApiError> {
+    pub(crate) fn begin_for(&self, class: RequestClass, user: UserId) -> Result<Option<InFlightRequest>, ApiError> {
         self.limit(class).map(|limit| limit.begin(Some(user))).transpose()
     }
 
-    fn limit(&self, class: Class) -> Option<&Arc<Limit>> {
+    fn limit(&self, class: RequestClass) -> Option<&Arc<RequestClassLimit>> {
         self.classes.iter().find(|(of, _)| *of == class).map(|(_, limit)| limit)
     }
 }
@@ -302,48 +312,49 @@ mod tests {
 
     use super::*;
 
-    fn shedding(reads: u64) -> Shedding {
-        let rules = ringmaster_config::Shedding { reads, writes: 1, uploads: 1, downloads: 1, listings: 1, logins: 1 };
-        Shedding::new(&rules, &Metrics::new())
+    fn shedding(reads: u64) -> LoadShedder {
+        let config =
+            ringmaster_config::SheddingSection { reads, writes: 1, uploads: 1, downloads: 1, listings: 1, logins: 1 };
+        LoadShedder::new(&config, &Metrics::new())
     }
 
     #[tokio::test]
-    async fn a_class_takes_no_place_of_another() {
+    async fn classes_have_independent_limits() {
         let shedding = shedding(2);
         let begin = async |class| shedding.begin(class, ready(None)).await;
-        let held = (begin(Class::Reads).await, begin(Class::Reads).await);
+        let held = (begin(RequestClass::Reads).await, begin(RequestClass::Reads).await);
         assert!(held.0.is_ok() && held.1.is_ok());
-        let refused = begin(Class::Reads).await.err().expect("there are two");
+        let refused = begin(RequestClass::Reads).await.err().expect("there are two");
         assert_eq!(refused.code, Code::Overloaded);
-        assert!(begin(Class::Writes).await.is_ok());
+        assert!(begin(RequestClass::Writes).await.is_ok());
         for _ in 0..100 {
-            assert!(begin(Class::Cluster).await.is_ok());
+            assert!(begin(RequestClass::Cluster).await.is_ok());
         }
         drop(held);
-        assert!(begin(Class::Reads).await.is_ok());
+        assert!(begin(RequestClass::Reads).await.is_ok());
     }
 
     #[tokio::test]
-    async fn whoever_takes_all_that_he_may_leaves_places_to_others() {
+    async fn greedy_users_leave_slots_for_others() {
         let shedding = shedding(64);
         let mut held = Vec::new();
         // Each user in turn takes as many slots as possible, about half of the remainder.
         for (user, may) in [(1, 32), (2, 16), (3, 8), (4, 4), (5, 2)] {
             let mut own = 0;
-            while let Ok(in_hand) = shedding.begin(Class::Reads, ready(Some(UserId(user)))).await {
-                let in_hand = in_hand.expect("reads are limited");
+            while let Ok(in_flight) = shedding.begin(RequestClass::Reads, ready(Some(UserId(user)))).await {
+                let in_flight = in_flight.expect("reads are limited");
                 // The limit is the same whether the user is identified before or after admission.
-                if in_hand.claim().is_of(UserId(user)).is_err() {
+                if in_flight.claim().assign_to(UserId(user)).is_err() {
                     break;
                 }
-                held.push(in_hand);
+                held.push(in_flight);
                 own += 1;
             }
             assert_eq!(own, may, "user {user}");
         }
         let claim = held[0].claim();
         held.clear();
-        claim.is_of(UserId(9)).expect("it was answered");
-        assert!(shedding.classes.iter().all(|(_, limit)| limit.now().all == 0 && limit.now().users.is_empty()));
+        claim.assign_to(UserId(9)).expect("it was answered");
+        assert!(shedding.classes.iter().all(|(_, limit)| limit.counts().total == 0 && limit.counts().users.is_empty()));
     }
 }

@@ -11,9 +11,9 @@ use ringmaster_domain::Sha256;
 use ringmaster_testkit::random::{mix, noise_range};
 
 /// `RINGMASTER_TEST_SEED` sets the seed, so that a failure can be reproduced.
-pub(crate) struct Dice(u64);
+pub(crate) struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     pub(crate) fn new(what: &str) -> Self {
         let seed = match std::env::var("RINGMASTER_TEST_SEED") {
             Ok(text) => text.parse().expect("a number"),

@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 
 use ringmaster_client::blobs::{BlobError, ServerAddress};
-use ringmaster_directory::transfer::download::{Blob, Download, DownloadError, SourceFailed, download};
-use ringmaster_directory::transfer::upload::{Upload, Uploaded, upload};
+use ringmaster_directory::transfer::download::{DownloadError, DownloadStream, ExpectedBlob, SourceFailure, download};
+use ringmaster_directory::transfer::upload::{BlobUpload, UploadedBlob, upload};
 use ringmaster_domain::{BlobId, ServerId};
 
-use crate::content::{Content, Dice};
-use crate::proxy::{Mode, Proxy};
+use crate::content::{Content, SeededRng};
+use crate::proxy::{Proxy, ProxyMode};
 use crate::servers::{DEADLINE, Servers};
 
-async fn stored(servers: &Servers, content: Content, which: impl IntoIterator<Item = usize>) -> Uploaded {
-    let wanted = Upload {
+async fn stored(servers: &Servers, content: Content, which: impl IntoIterator<Item = usize>) -> UploadedBlob {
+    let wanted = BlobUpload {
         blob_id: servers.fresh_blob(),
         targets: servers.targets(which),
         length: Some(content.size),
@@ -30,10 +30,10 @@ async fn stored(servers: &Servers, content: Content, which: impl IntoIterator<It
 
 /// The sources that failed during a download.
 #[derive(Clone, Default)]
-struct Failures(Arc<Mutex<Vec<SourceFailed>>>);
+struct Failures(Arc<Mutex<Vec<SourceFailure>>>);
 
 impl Failures {
-    fn report(&self) -> impl Fn(SourceFailed) + Send + Sync + 'static {
+    fn report(&self) -> impl Fn(SourceFailure) + Send + Sync + 'static {
         let this = self.clone();
         move |failed| this.0.lock().expect("no panic").push(failed)
     }
@@ -48,15 +48,15 @@ async fn open(
     blob_id: BlobId,
     sources: &[ServerAddress],
     range: std::ops::Range<u64>,
-) -> (Result<Download, DownloadError>, Failures) {
+) -> (Result<DownloadStream, DownloadError>, Failures) {
     let failures = Failures::default();
-    let blob = Blob { id: blob_id, sha256: None };
+    let blob = ExpectedBlob { id: blob_id, sha256: None };
     let opened = download(servers.blobs.clone(), blob, sources.to_vec(), range, failures.report()).await;
     (opened, failures)
 }
 
 /// Reads to the end and verifies every byte. Returns the offset reached, and the final error if there was one.
-async fn read(content: Content, start: u64, mut body: Download) -> (u64, Option<DownloadError>) {
+async fn read(content: Content, start: u64, mut body: DownloadStream) -> (u64, Option<DownloadError>) {
     let mut at = start;
     while let Some(chunk) = body.next().await {
         match chunk {
@@ -78,13 +78,13 @@ async fn read(content: Content, start: u64, mut body: Download) -> (u64, Option<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_range_is_the_right_bytes() {
     let servers = Servers::start(2).await;
-    let mut dice = Dice::new("every range");
-    let content = Content { seed: dice.next(), size: 3_000_001 };
+    let mut rng = SeededRng::new("every range");
+    let content = Content { seed: rng.next(), size: 3_000_001 };
     let blob = stored(&servers, content, [0, 1]).await;
     let mut ranges = vec![0..content.size, 0..1, 0..0, content.size - 1..content.size, 65_535..65_537];
     for _ in 0..40 {
-        let start = dice.below(content.size);
-        ranges.push(start..start + 1 + dice.below(content.size - start));
+        let start = rng.below(content.size);
+        ranges.push(start..start + 1 + rng.below(content.size - start));
     }
     for range in ranges {
         let (body, failures) = open(&servers, blob.blob_id, &blob.servers, range.clone()).await;
@@ -95,7 +95,7 @@ async fn every_range_is_the_right_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_file_of_no_bytes_is_read_from_nobody() {
+async fn empty_file_needs_no_source() {
     let servers = Servers::start(1).await;
     let content = Content { seed: 0, size: 0 };
     let blob = stored(&servers, content, [0]).await;
@@ -105,21 +105,21 @@ async fn a_file_of_no_bytes_is_read_from_nobody() {
 
 /// Each source drops its connections after some number of bytes, and then stays unreachable.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_source_that_breaks_off_is_followed_by_the_next() {
+async fn fails_over_when_a_source_disconnects() {
     let servers = Servers::start(3).await;
-    let mut dice = Dice::new("a source that breaks off");
-    let content = Content { seed: dice.next(), size: 8 << 20 };
+    let mut rng = SeededRng::new("a source that breaks off");
+    let content = Content { seed: rng.next(), size: 8 << 20 };
     let blob = stored(&servers, content, [0, 1, 2]).await;
     let mut changed = 0;
     for _ in 0..60 {
         let mut sources = blob.servers.clone();
         let mut proxies = Vec::new();
         for at in sources.iter_mut().take(2) {
-            let proxy = Proxy::start_with_limit(&at.url, dice.below(6 << 20), Mode::Cut).await;
+            let proxy = Proxy::start_with_limit(&at.url, rng.below(6 << 20), ProxyMode::Cut).await;
             at.url.clone_from(&proxy.url);
             proxies.push(proxy);
         }
-        let start = dice.below(content.size / 2);
+        let start = rng.below(content.size / 2);
         let (body, failures) = open(&servers, blob.blob_id, &sources, start..content.size).await;
         let (end, error) = read(content, start, body.expect("the third is well")).await;
         assert_eq!((end, error), (content.size, None));
@@ -132,18 +132,18 @@ async fn a_source_that_breaks_off_is_followed_by_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn servers_that_die_in_mid_download_are_not_noticed() {
-    let mut dice = Dice::new("servers that die in mid-download");
+async fn download_survives_dying_servers() {
+    let mut rng = SeededRng::new("servers that die in mid-download");
     for round in 0..15 {
         let mut servers = Servers::start(3).await;
-        let content = Content { seed: dice.next(), size: 24 << 20 };
+        let content = Content { seed: rng.next(), size: 24 << 20 };
         let blob = stored(&servers, content, [0, 1, 2]).await;
         let (body, failures) = open(&servers, blob.blob_id, &blob.servers, 0..content.size).await;
         let body = body.expect("all servers are well");
         let reading = tokio::spawn(read(content, 0, body));
         let all = round % 5 == 4;
         for at in 0..if all { 3 } else { 2 } {
-            tokio::time::sleep(Duration::from_micros(dice.below(15_000))).await;
+            tokio::time::sleep(Duration::from_micros(rng.below(15_000))).await;
             servers.servers[at].kill();
         }
         let (end, error) = reading.await.expect("the bytes are right");
@@ -157,26 +157,26 @@ async fn servers_that_die_in_mid_download_are_not_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_source_that_stalls_is_followed_by_the_next() {
+async fn fails_over_when_a_source_stalls() {
     let servers = Servers::start(2).await;
     let content = Content { seed: 3, size: 16 << 20 };
     let blob = stored(&servers, content, [0, 1]).await;
     // The source stalls in the handshake, where the connect timeout applies, or within the body.
-    for (limit, patience) in [(10, 1), (2 << 20, 3)] {
-        let proxy = Proxy::start_with_limit(&blob.servers[0].url, limit, Mode::Hold).await;
+    for (limit, timeout_secs) in [(10, 1), (2 << 20, 3)] {
+        let proxy = Proxy::start_with_limit(&blob.servers[0].url, limit, ProxyMode::Hold).await;
         let sources = [ServerAddress { url: proxy.url.clone(), ..blob.servers[0].clone() }, blob.servers[1].clone()];
         let start = Instant::now();
         let (body, failures) = open(&servers, blob.blob_id, &sources, 0..content.size).await;
         let (end, error) = read(content, 0, body.expect("the second is well")).await;
         assert_eq!((end, error), (content.size, None));
         assert_eq!(failures.servers(), [sources[0].server_id]);
-        assert!(start.elapsed() >= Duration::from_secs(patience) && start.elapsed() < DEADLINE);
+        assert!(start.elapsed() >= Duration::from_secs(timeout_secs) && start.elapsed() < DEADLINE);
     }
 }
 
 /// A consumer's pause does not count as a stall of the server.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_consumer_costs_no_source() {
+async fn slow_consumer_does_not_fail_the_source() {
     let servers = Servers::start(1).await;
     let content = Content { seed: 4, size: 32 << 20 };
     let blob = stored(&servers, content, [0]).await;
@@ -197,8 +197,8 @@ async fn a_slow_consumer_costs_no_source() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_chunk_is_served_from_the_other_copy() {
     let servers = Servers::start(2).await;
-    let mut dice = Dice::new("a damaged chunk");
-    let content = Content { seed: dice.next(), size: 4 << 20 };
+    let mut rng = SeededRng::new("a damaged chunk");
+    let content = Content { seed: rng.next(), size: 4 << 20 };
     let blob = stored(&servers, content, [0, 1]).await;
     let damage = |server: usize, at: u64| {
         let file = servers.servers[server].data_of(blob.blob_id);
@@ -207,7 +207,7 @@ async fn a_damaged_chunk_is_served_from_the_other_copy() {
         file.read_exact_at(&mut byte, at).expect("inside");
         file.write_all_at(&[!byte[0]], at).expect("inside");
     };
-    let first = dice.below(content.size);
+    let first = rng.below(content.size);
     damage(0, first);
     let (body, failures) = open(&servers, blob.blob_id, &blob.servers, 0..content.size).await;
     assert_eq!(read(content, 0, body.expect("the second is well")).await, (content.size, None));

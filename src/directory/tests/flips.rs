@@ -9,18 +9,20 @@ use futures_util::future::BoxFuture;
 
 use crate::content::Content;
 use crate::servers::Servers;
-use ringmaster_client::blobs::{BlobError, Blobs, Body, CopyOrder, OpenCopy, PutCopy, ServerAddress, StoredCopy};
-use ringmaster_directory::transfer::upload::{Upload, UploadError, Uploaded, restore_copies, upload};
+use ringmaster_client::blobs::{
+    BlobClient, BlobError, BlobStream, OpenCopy, PutCopy, ServerAddress, ServerCopyRequest, StoredCopy,
+};
+use ringmaster_directory::transfer::upload::{BlobUpload, UploadError, UploadedBlob, restore_copies, upload};
 use ringmaster_domain::{BlobId, CopyId, ServerId};
 use ringmaster_harness::trailer;
 use ringmaster_protocol::batch::BatchedCopy;
-use ringmaster_protocol::blob::Digests;
+use ringmaster_protocol::blob::BlobDigests;
 
 type Call<T> = BoxFuture<'static, Result<T, BlobError>>;
 
 /// Damages the first byte that is uploaded to one server.
-struct Flipping {
-    blobs: Arc<dyn Blobs>,
+struct BitFlippingBlobs {
+    blobs: Arc<dyn BlobClient>,
     victim: ServerId,
     /// Without trailers, the server computes the digest itself, as earlier releases do.
     sends_trailers: bool,
@@ -30,13 +32,13 @@ fn flipped(bytes: &[u8]) -> Bytes {
     [&[bytes[0] ^ 1], &bytes[1..]].concat().into()
 }
 
-impl Blobs for Flipping {
+impl BlobClient for BitFlippingBlobs {
     fn put_hashed(
         &self,
         to: &ServerAddress,
         copy: PutCopy,
-        body: Body,
-        digests: BoxFuture<'static, Option<Digests>>,
+        body: BlobStream,
+        digests: BoxFuture<'static, Option<BlobDigests>>,
     ) -> Call<StoredCopy> {
         let is_victim = to.server_id == self.victim;
         let damage = move |at, piece: Bytes| if is_victim && at == 0 { flipped(&piece) } else { piece };
@@ -51,7 +53,7 @@ impl Blobs for Flipping {
         self.blobs.put_small(to, copy)
     }
 
-    fn put(&self, to: &ServerAddress, copy: PutCopy, body: Body) -> Call<StoredCopy> {
+    fn put(&self, to: &ServerAddress, copy: PutCopy, body: BlobStream) -> Call<StoredCopy> {
         self.blobs.put(to, copy, body)
     }
 
@@ -63,7 +65,7 @@ impl Blobs for Flipping {
         self.blobs.head(at, blob_id)
     }
 
-    fn copy(&self, to: &ServerAddress, order: CopyOrder) -> Call<StoredCopy> {
+    fn copy(&self, to: &ServerAddress, order: ServerCopyRequest) -> Call<StoredCopy> {
         self.blobs.copy(to, order)
     }
 
@@ -86,11 +88,12 @@ async fn upload_damaged(
     blob_id: BlobId,
     content: Content,
     sends_trailers: bool,
-) -> Result<Uploaded, UploadError> {
+) -> Result<UploadedBlob, UploadError> {
     let victim = servers.servers[1].address.server_id;
-    let blobs: Arc<dyn Blobs> = Arc::new(Flipping { blobs: Arc::clone(&servers.blobs), victim, sends_trailers });
+    let blobs: Arc<dyn BlobClient> =
+        Arc::new(BitFlippingBlobs { blobs: Arc::clone(&servers.blobs), victim, sends_trailers });
     let (targets, length) = (servers.targets([0, 1]), Some(content.size));
-    let order = Upload { blob_id, targets, length, max_bytes: 1 << 30, expected_sha256: None, whole: None };
+    let order = BlobUpload { blob_id, targets, length, max_bytes: 1 << 30, expected_sha256: None, whole: None };
     upload(&blobs, order, content.body(1 << 20)).await
 }
 

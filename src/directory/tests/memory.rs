@@ -11,9 +11,9 @@ use std::time::Instant;
 
 use futures_util::StreamExt;
 
-use ringmaster_directory::transfer::download::{Blob, download};
-use ringmaster_directory::transfer::retry::{Summary, hash_only};
-use ringmaster_directory::transfer::upload::{Upload, upload};
+use ringmaster_directory::transfer::download::{ExpectedBlob, download};
+use ringmaster_directory::transfer::retry::{BodySummary, hash_only};
+use ringmaster_directory::transfer::upload::{BlobUpload, upload};
 
 use crate::content::Content;
 use crate::servers::Servers;
@@ -32,7 +32,7 @@ fn peak() -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_body_takes_little_memory() {
     let servers = Servers::start(3).await;
-    let order = |size| Upload {
+    let order = |size| BlobUpload {
         blob_id: servers.fresh_blob(),
         targets: servers.targets([0, 1, 2]),
         length: Some(size),
@@ -53,13 +53,13 @@ async fn a_large_body_takes_little_memory() {
     assert_eq!((uploaded.copies.len(), uploaded.size), (3, SIZE));
 
     let start = Instant::now();
-    let blob = Blob { id: uploaded.blob_id, sha256: None };
+    let blob = ExpectedBlob { id: uploaded.blob_id, sha256: None };
     let body = download(servers.blobs.clone(), blob, uploaded.servers.clone(), 0..SIZE, |_| {}).await;
     let body = body.expect("all servers are well");
     let summary =
         hash_only(body.inspect(|chunk| assert!(chunk.as_ref().is_ok_and(|it| it.len() <= 4 << 20))), SIZE).await;
     eprintln!("download: {:.0} MiB/s", 256.0 / start.elapsed().as_secs_f64());
-    assert_eq!(summary.expect("it is whole"), Summary { size: SIZE, sha256: uploaded.sha256 });
+    assert_eq!(summary.expect("it is whole"), BodySummary { size: SIZE, sha256: uploaded.sha256 });
 
     let grown = peak() - before;
     eprintln!("memory grew by {} MiB", grown >> 20);

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(crate) enum ProxyMode {
     Forward,
     /// Connections stay open, and nothing goes through.
     Hold,
@@ -21,7 +21,7 @@ pub(crate) enum Mode {
 
 pub(crate) struct Proxy {
     pub(crate) url: String,
-    mode: watch::Sender<Mode>,
+    mode: watch::Sender<ProxyMode>,
     meter: Arc<Meter>,
     _tasks: JoinSet<()>,
 }
@@ -30,17 +30,17 @@ pub(crate) struct Proxy {
 struct Meter {
     forwarded: AtomicU64,
     limit: AtomicU64,
-    then: watch::Sender<Mode>,
-    at_limit: Mode,
+    then: watch::Sender<ProxyMode>,
+    at_limit: ProxyMode,
 }
 
 impl Proxy {
     pub(crate) async fn start(server_url: &str) -> Self {
-        Self::start_with_limit(server_url, u64::MAX, Mode::Forward).await
+        Self::start_with_limit(server_url, u64::MAX, ProxyMode::Forward).await
     }
 
     /// Starts a proxy that switches to `at_limit` after forwarding `limit` bytes.
-    pub(crate) async fn start_with_limit(server_url: &str, limit: u64, at_limit: Mode) -> Self {
+    pub(crate) async fn start_with_limit(server_url: &str, limit: u64, at_limit: ProxyMode) -> Self {
         let target: SocketAddr = server_url
             .strip_prefix("https://")
             .expect("a member's url")
@@ -49,7 +49,7 @@ impl Proxy {
             .expect("an address");
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("https://{}", listener.local_addr().expect("it is bound"));
-        let (mode, watched) = watch::channel(Mode::Forward);
+        let (mode, watched) = watch::channel(ProxyMode::Forward);
         let meter = Arc::new(Meter {
             forwarded: AtomicU64::new(0),
             limit: AtomicU64::new(limit),
@@ -61,7 +61,7 @@ impl Proxy {
         Self { url, mode, meter, _tasks: tasks }
     }
 
-    pub(crate) fn set(&self, mode: Mode) {
+    pub(crate) fn set(&self, mode: ProxyMode) {
         self.mode.send_replace(mode);
     }
 
@@ -70,10 +70,10 @@ impl Proxy {
     }
 }
 
-async fn accept(listener: TcpListener, target: SocketAddr, mode: watch::Receiver<Mode>, meter: Arc<Meter>) {
+async fn accept(listener: TcpListener, target: SocketAddr, mode: watch::Receiver<ProxyMode>, meter: Arc<Meter>) {
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
-        if *mode.borrow() == Mode::Cut {
+        if *mode.borrow() == ProxyMode::Cut {
             continue;
         }
         let (mode, meter) = (mode.clone(), Arc::clone(&meter));
@@ -84,7 +84,7 @@ async fn accept(listener: TcpListener, target: SocketAddr, mode: watch::Receiver
             let mut cut = mode.clone();
             tokio::select! {
                 () = both(forward(client_in, server_out, mode.clone(), &meter), forward(server_in, client_out, mode, &meter)) => {}
-                _ = cut.wait_for(|mode| *mode == Mode::Cut) => {}
+                _ = cut.wait_for(|mode| *mode == ProxyMode::Cut) => {}
             }
         });
     }
@@ -94,10 +94,10 @@ async fn both(a: impl Future<Output = ()>, b: impl Future<Output = ()>) {
     tokio::join!(a, b);
 }
 
-async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut mode: watch::Receiver<Mode>, meter: &Meter) {
+async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut mode: watch::Receiver<ProxyMode>, meter: &Meter) {
     let mut buffer = vec![0; 16 * 1024];
     loop {
-        if mode.wait_for(|mode| *mode != Mode::Hold).await.is_err() {
+        if mode.wait_for(|mode| *mode != ProxyMode::Hold).await.is_err() {
             return;
         }
         let length = match from.read(&mut buffer).await {

@@ -1,5 +1,5 @@
-//! Real file servers on free ports and in temporary directories. Each has a runtime of its own, so that it can be killed
-//! in the middle of anything, like a process.
+//! Real file servers on free ports and in temporary directories. Each has a runtime of its own, so that it can be
+//! killed in the middle of anything, like a process.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,19 +15,19 @@ use tokio::runtime::Runtime;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ringmaster_client::blobs::http::HttpBlobs;
-use ringmaster_client::blobs::{Blobs, ServerAddress};
+use ringmaster_client::blobs::{BlobClient, ServerAddress};
 use ringmaster_domain::{BlobId, ClusterId, CopyId, Epoch, ServerId, ServerUuid};
 use ringmaster_fileserver::FileServer;
-use ringmaster_listener::Limits;
-use ringmaster_listener::monitoring::Monitoring;
+use ringmaster_listener::ListenerLimits;
+use ringmaster_listener::monitoring::MonitoringListener;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::api::ServerState;
-use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
+use ringmaster_protocol::api::ServerStateName;
+use ringmaster_protocol::join::{JoinRequest, JoinResponse};
 use ringmaster_protocol::registration::{
-    HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest, ServerEntry,
+    HeartbeatRequest, HeartbeatResponse, RegisterRequest, RegisterResponse, ServerEntry,
 };
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_trust::Identity;
+use ringmaster_trust::MemberIdentity;
 
 use ringmaster_harness::tls;
 
@@ -42,21 +42,21 @@ fn secret() -> ClusterSecret {
 
 /// Admits every file server. A real directory needs a quorum for that, which these tests do not cover.
 #[derive(Clone, Default)]
-struct Gate(Arc<Mutex<BTreeMap<ServerUuid, ServerEntry>>>);
+struct FakeDirectory(Arc<Mutex<BTreeMap<ServerUuid, ServerEntry>>>);
 
-impl Gate {
+impl FakeDirectory {
     fn entries(&self) -> Vec<ServerEntry> {
         self.0.lock().expect("no handler panics").values().cloned().collect()
     }
 
-    fn register(&self, request: RegisterRequest, own: String) -> RegisterAnswer {
+    fn register(&self, request: RegisterRequest, own: String) -> RegisterResponse {
         let server_id = {
             let mut known = self.0.lock().expect("no handler panics");
             let next = ServerId(known.len() as u64 + 1);
             let entry = ServerEntry { server_id: next, uuid: request.uuid, url: request.url, epoch: EPOCH };
             known.entry(request.uuid).or_insert(entry).server_id
         };
-        RegisterAnswer {
+        RegisterResponse {
             cluster_id: CLUSTER,
             server_id,
             epoch: EPOCH,
@@ -72,16 +72,16 @@ impl Gate {
     async fn open(self) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("https://{}", listener.local_addr().expect("it is bound"));
-        let (own, gate) = (url.clone(), self.clone());
-        let register = async move |Json(request): Json<RegisterRequest>| Json(gate.register(request, own.clone()));
-        let gate = self;
+        let (own, directory) = (url.clone(), self.clone());
+        let register = async move |Json(request): Json<RegisterRequest>| Json(directory.register(request, own.clone()));
+        let directory = self;
         let heartbeat = async move |Json(_): Json<HeartbeatRequest>| {
-            Json(HeartbeatAnswer {
+            Json(HeartbeatResponse {
                 known: true,
                 epoch: EPOCH,
-                state: ServerState::Up,
+                state: ServerStateName::Up,
                 directory: Vec::new(),
-                servers: Some(gate.entries()),
+                servers: Some(directory.entries()),
                 servers_revision: 0,
                 now_ms: Some(SharedClock::system().wall_ms()),
                 authorities: Vec::new(),
@@ -94,18 +94,19 @@ impl Gate {
     }
 }
 
-async fn join(Json(asked): Json<JoinRequest>) -> Json<JoinAnswer> {
+async fn join(Json(request): Json<JoinRequest>) -> Json<JoinResponse> {
     let (authority, now_ms) = (tls::authority(&secret()), SharedClock::system().wall_ms());
-    let certificate = authority.issue(Identity::FileServer(asked.uuid), asked.key, now_ms).expect("a certificate");
+    let certificate =
+        authority.issue(MemberIdentity::FileServer(request.uuid), request.key, now_ms).expect("a certificate");
     let certificate = BASE64_STANDARD.encode(certificate);
     let authorities = vec![tls::authority(&secret()).public()];
-    Json(JoinAnswer { certificate, authorities, capabilities: tls::signer(&secret()).public(), now_ms: None })
+    Json(JoinResponse { certificate, authorities, capabilities: tls::signer(&secret()).public(), now_ms: None })
 }
 
 fn uuid(data_dir: &Path) -> ServerUuid {
-    let kept = std::fs::read(data_dir.join("server.json")).expect("it has an identity");
-    let kept: serde_json::Value = serde_json::from_slice(&kept).expect("JSON");
-    ServerUuid::parse(kept["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
+    let identity = std::fs::read(data_dir.join("server.json")).expect("it has an identity");
+    let identity: serde_json::Value = serde_json::from_slice(&identity).expect("JSON");
+    ServerUuid::parse(identity["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
 }
 
 pub(crate) struct Server {
@@ -115,9 +116,9 @@ pub(crate) struct Server {
 }
 
 pub(crate) struct Servers {
-    pub(crate) blobs: Arc<dyn Blobs>,
+    pub(crate) blobs: Arc<dyn BlobClient>,
     pub(crate) servers: Vec<Server>,
-    gate: String,
+    directory: String,
     pub(crate) clock: SharedClock,
 }
 
@@ -130,8 +131,8 @@ impl Servers {
             || Some(CLUSTER),
             clock.clone(),
         );
-        let gate = Gate::default().open().await;
-        let mut this = Self { blobs: Arc::new(blobs), servers: Vec::new(), gate, clock };
+        let directory = FakeDirectory::default().open().await;
+        let mut this = Self { blobs: Arc::new(blobs), servers: Vec::new(), directory, clock };
         for _ in 0..count {
             this.add().await;
         }
@@ -142,29 +143,29 @@ impl Servers {
         let dir = TempDir::new().expect("a temporary directory");
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
-        let (data_dir, gate, clock) = (dir.path().to_owned(), self.gate.clone(), self.clock.clone());
-        let kept_at = data_dir.clone();
+        let (data_dir, directory, clock) = (dir.path().to_owned(), self.directory.clone(), self.clock.clone());
+        let identity_dir = data_dir.clone();
         let started = runtime.spawn(async move {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
             let advertise = format!("https://{}", listener.local_addr().expect("it is bound"));
-            let options = ringmaster_fileserver::Options {
+            let options = ringmaster_fileserver::FileServerOptions {
                 listener,
                 data_dir,
                 advertise: advertise.clone(),
                 zone: "a".to_owned(),
                 machine: String::new(),
-                directory: vec![gate],
+                directory: vec![directory],
                 join_token: Some(tls::join_token(&secret())),
                 clock,
                 capacity: None,
                 pack_below: 0,
-                scrub: ringmaster_fileserver::Scrubbing::default(),
-                limits: Limits::default(),
-                monitoring: Monitoring::open(TcpListener::bind("127.0.0.1:0").await.expect("a free port")),
+                scrub: ringmaster_fileserver::ScrubOptions::default(),
+                limits: ListenerLimits::default(),
+                monitoring: MonitoringListener::open(TcpListener::bind("127.0.0.1:0").await.expect("a free port")),
             };
             let server = ringmaster_fileserver::start(options).await.expect("it starts");
             let (server_id, epoch) = server.admitted().await.expect("it is admitted");
-            let uuid = uuid(&kept_at);
+            let uuid = uuid(&identity_dir);
             (server, ServerAddress { server_id, epoch, uuid, url: advertise })
         });
         let (server, address) = started.await.expect("no panic");
@@ -225,8 +226,8 @@ impl Server {
 }
 
 impl Drop for Server {
-    /// RocksDB must not be closing while the process of the tests exits: it locks a mutex that C++ has destroyed by then,
-    /// and aborts.
+    /// RocksDB must not be closing while the process of the tests exits: it locks a mutex that C++ has destroyed by
+    /// then, and aborts.
     fn drop(&mut self) {
         self.kill();
     }

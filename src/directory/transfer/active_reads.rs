@@ -15,23 +15,23 @@ use ringmaster_domain::ClusterTime;
 
 /// The minimum time that garbage stays. It covers reads that have looked up their file but are not registered yet, or
 /// that use a lagging node. No request takes longer to start.
-pub(crate) const LEAST_LINGER_MS: u64 = 10_000;
+pub(crate) const MIN_LINGER_MS: u64 = 10_000;
 /// The minimum while a node does not respond. Its reads continue on their open connections, and fail only if they must
 /// reopen the file. An estimate that exceeds most reads.
-const SILENT_LINGER_MS: u64 = 120_000;
+const UNRESPONSIVE_LINGER_MS: u64 = 120_000;
 
 /// The running reads of one node. A clone shares them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reads(Arc<Mutex<BTreeMap<ClusterTime, usize>>>);
+pub(crate) struct ActiveReads(Arc<Mutex<BTreeMap<ClusterTime, usize>>>);
 
 /// Keeps a read registered until it is dropped.
 #[derive(Debug)]
 pub(crate) struct RunningRead {
-    reads: Reads,
+    reads: ActiveReads,
     seen_at: ClusterTime,
 }
 
-impl Reads {
+impl ActiveReads {
     /// A read of a file that was looked up in the state of `seen_at`.
     pub(crate) fn begin(&self, seen_at: ClusterTime) -> RunningRead {
         *self.lock().entry(seen_at).or_default() += 1;
@@ -62,11 +62,11 @@ impl Drop for RunningRead {
 
 /// The time before which no read needs garbage, given each node's oldest read. An outer `None` is a node that did not
 /// respond.
-pub(crate) fn unread_before(now: ClusterTime, answers: &[Option<Option<ClusterTime>>]) -> ClusterTime {
-    let linger_ms = if answers.iter().all(Option::is_some) { LEAST_LINGER_MS } else { SILENT_LINGER_MS };
-    let oldest = answers.iter().flatten().flatten().min().copied();
-    let late = ClusterTime(now.0.saturating_sub(linger_ms));
-    oldest.map_or(late, |oldest| oldest.min(late))
+pub(crate) fn unread_before(now: ClusterTime, responses: &[Option<Option<ClusterTime>>]) -> ClusterTime {
+    let linger_ms = if responses.iter().all(Option::is_some) { MIN_LINGER_MS } else { UNRESPONSIVE_LINGER_MS };
+    let oldest = responses.iter().flatten().flatten().min().copied();
+    let cutoff = ClusterTime(now.0.saturating_sub(linger_ms));
+    oldest.map_or(cutoff, |oldest| oldest.min(cutoff))
 }
 
 #[cfg(test)]
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn the_oldest_running_read_is_known_until_it_ends() {
-        let reads = Reads::default();
+        let reads = ActiveReads::default();
         assert_eq!(reads.oldest(), None);
         let (second, first) = (reads.begin(ClusterTime(2)), reads.begin(ClusterTime(1)));
         let another = reads.begin(ClusterTime(1));
@@ -89,13 +89,13 @@ mod tests {
     }
 
     #[test]
-    fn every_node_has_its_say_and_silence_is_no_consent() {
+    fn cutoff_respects_all_nodes_including_unresponsive_ones() {
         let now = ClusterTime(1_000_000);
         let (none, read) = (Some(None), |at: u64| Some(Some(ClusterTime(at))));
-        assert_eq!(unread_before(now, &[none, none]), ClusterTime(now.0 - LEAST_LINGER_MS));
-        assert_eq!(unread_before(now, &[none, read(999_999)]), ClusterTime(now.0 - LEAST_LINGER_MS));
+        assert_eq!(unread_before(now, &[none, none]), ClusterTime(now.0 - MIN_LINGER_MS));
+        assert_eq!(unread_before(now, &[none, read(999_999)]), ClusterTime(now.0 - MIN_LINGER_MS));
         assert_eq!(unread_before(now, &[read(5), read(999_999), none]), ClusterTime(5));
-        assert_eq!(unread_before(now, &[none, None]), ClusterTime(now.0 - SILENT_LINGER_MS));
+        assert_eq!(unread_before(now, &[none, None]), ClusterTime(now.0 - UNRESPONSIVE_LINGER_MS));
         assert_eq!(unread_before(now, &[read(5), None]), ClusterTime(5));
     }
 }

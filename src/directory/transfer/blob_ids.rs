@@ -1,7 +1,7 @@
 //! Generates blob ids. Small blobs that are written consecutively get ascending ids, in *runs*.
 //!
 //! ```text
-//! small:  the run, random 54 bits | its place in the run 10 | random 64
+//! small:  the run, random 54 bits | index in the run 10 | random 64
 //! others: random 128
 //! ```
 //!
@@ -18,35 +18,38 @@ use ringmaster_domain::BlobId;
 use ringmaster_protocol::batch::MAX_COPY_BYTES;
 
 /// The most blobs in a run: about as many as one sum of an inventory covers.
-const RUN: u64 = 1 << 10;
+const MAX_RUN_LENGTH: u64 = 1 << 10;
 /// A run's length is the number of ids issued so far divided by this, which ensures at least this many runs. It costs a
 /// repair about 500 seeks per node start.
-const LEAST_RUNS: u64 = 64;
+const MIN_RUNS: u64 = 64;
 
 #[derive(Debug, Default)]
-pub(crate) struct BlobIds(Mutex<Runs>);
+pub(crate) struct BlobIdGenerator(Mutex<BlobIdRunState>);
 
 #[derive(Debug, Default)]
-struct Runs {
+struct BlobIdRunState {
     /// The upper half of the next id.
     next: u64,
     /// Ids that the current run has left.
-    left: u64,
-    given: u64,
+    remaining: u64,
+    issued: u64,
 }
 
-impl BlobIds {
+impl BlobIdGenerator {
     /// Builds an id from fresh `random` bits. `max_size` bounds the blob's size in bytes, if known.
-    pub(crate) fn next(&self, at_most: Option<u64>, random: u128) -> BlobId {
-        if at_most.is_none_or(|bytes| bytes > MAX_COPY_BYTES) {
+    pub(crate) fn next(&self, max_size: Option<u64>, random: u128) -> BlobId {
+        if max_size.is_none_or(|bytes| bytes > MAX_COPY_BYTES) {
             return BlobId(random);
         }
         let mut runs = self.0.lock();
-        if runs.left == 0 {
-            (runs.next, runs.left) = ((random >> 64) as u64 / RUN * RUN, (runs.given / LEAST_RUNS).clamp(1, RUN));
+        if runs.remaining == 0 {
+            (runs.next, runs.remaining) = (
+                (random >> 64) as u64 / MAX_RUN_LENGTH * MAX_RUN_LENGTH,
+                (runs.issued / MIN_RUNS).clamp(1, MAX_RUN_LENGTH),
+            );
         }
         let upper = runs.next;
-        *runs = Runs { next: upper.wrapping_add(1), left: runs.left - 1, given: runs.given + 1 };
+        *runs = BlobIdRunState { next: upper.wrapping_add(1), remaining: runs.remaining - 1, issued: runs.issued + 1 };
         BlobId(u128::from(upper) << 64 | u128::from(random as u64))
     }
 }
@@ -62,23 +65,23 @@ mod tests {
     }
 
     #[test]
-    fn each_quarter_of_all_ids_has_about_a_quarter_of_the_small_blobs_however_few_there_are() {
+    fn small_blob_ids_spread_evenly() {
         for blobs in [200, 1_000, 5_000, 50_000] {
-            let (ids, mut quarters) = (BlobIds::default(), [0; 4]);
+            let (ids, mut quarters) = (BlobIdGenerator::default(), [0; 4]);
             (0..blobs).for_each(|number| quarters[(ids.next(Some(1), random(number)).0 >> 126) as usize] += 1);
             assert!(quarters.iter().all(|some| (15..=35).contains(&(100 * some / blobs))), "{quarters:?}");
         }
     }
 
     #[test]
-    fn small_blobs_come_in_runs_that_lie_apart_and_others_anywhere() {
-        let ids = BlobIds::default();
+    fn only_small_blobs_get_sequential_ids() {
+        let ids = BlobIdGenerator::default();
         let small: Vec<_> = (0..100_000).map(|number| ids.next(Some(4096), random(number)).0).collect();
         let runs: Vec<_> = small.chunk_by(|one, next| (one >> 64) + 1 == next >> 64).map(<[_]>::len).collect();
-        assert!(runs.len() < 600 && runs.iter().max() == Some(&(RUN as usize)), "{runs:?}");
+        assert!(runs.len() < 600 && runs.iter().max() == Some(&(MAX_RUN_LENGTH as usize)), "{runs:?}");
         assert!((0..).zip(small).all(|(number, id)| id as u64 == random(number) as u64), "none can be guessed");
-        for at_most in [None, Some(MAX_COPY_BYTES + 1)] {
-            assert_eq!(ids.next(at_most, random(7)), BlobId(random(7)));
+        for max_size in [None, Some(MAX_COPY_BYTES + 1)] {
+            assert_eq!(ids.next(max_size, random(7)), BlobId(random(7)));
         }
     }
 }

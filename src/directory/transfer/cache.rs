@@ -7,51 +7,51 @@ use bytes::Bytes;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
-use crate::hooks::{RarePath, tuned_count};
+use crate::hooks::{DirectoryRarePath, tuned_count};
 use ringmaster_domain::BlobId;
 use ringmaster_telemetry::{Counter, Metrics};
 
-const LARGEST: u64 = 64 * 1024;
-const AROUND: u64 = 128;
+const MAX_BLOB_BYTES: u64 = 64 * 1024;
+const ENTRY_OVERHEAD_BYTES: u64 = 128;
 
 /// Caches complete blobs, up to a total size in bytes.
 #[derive(Debug)]
 pub(crate) struct BlobCache {
-    blobs: Cache<BlobId, Bytes, Size>,
-    reads: Counter,
+    blobs: Cache<BlobId, Bytes, BlobWeighter>,
+    hits: Counter,
 }
 
 #[derive(Clone, Debug)]
-struct Size;
+struct BlobWeighter;
 
-impl Weighter<BlobId, Bytes> for Size {
+impl Weighter<BlobId, Bytes> for BlobWeighter {
     fn weight(&self, _: &BlobId, bytes: &Bytes) -> u64 {
-        bytes.len() as u64 + AROUND
+        bytes.len() as u64 + ENTRY_OVERHEAD_BYTES
     }
 }
 
 impl BlobCache {
-    pub(crate) fn new(most_bytes: u64, metrics: &Metrics) -> Self {
-        let expected = usize::try_from(most_bytes / 4096).unwrap_or(usize::MAX);
+    pub(crate) fn new(max_bytes: u64, metrics: &Metrics) -> Self {
+        let expected = usize::try_from(max_bytes / 4096).unwrap_or(usize::MAX);
         // So few items get a single shard, whose evictions depend neither on the hasher nor on the number of cores.
         let expected = tuned_count("expected cached blobs", expected, 16..=16);
-        let reads =
+        let hits =
             metrics.counter("ringmaster_reads_from_memory_total", "Reads of small files served from the node's cache");
-        Self { blobs: Cache::with_weighter(expected, most_bytes, Size), reads }
+        Self { blobs: Cache::with_weighter(expected, max_bytes, BlobWeighter), hits }
     }
 
     pub(crate) fn get(&self, blob_id: BlobId) -> Option<Bytes> {
         let bytes = self.blobs.get(&blob_id)?;
-        RarePath::ReadFromCache.reached();
-        self.reads.inc();
+        DirectoryRarePath::ReadFromCache.reached();
+        self.hits.inc();
         Some(bytes)
     }
 
-    pub(crate) const fn takes(size: u64) -> bool {
-        size <= LARGEST
+    pub(crate) const fn is_cacheable(size: u64) -> bool {
+        size <= MAX_BLOB_BYTES
     }
 
-    pub(crate) fn keep(&self, blob_id: BlobId, bytes: &Bytes) {
+    pub(crate) fn insert(&self, blob_id: BlobId, bytes: &Bytes) {
         // Copy the bytes, because they may be a slice that keeps a larger buffer alive.
         self.blobs.insert(blob_id, Bytes::copy_from_slice(bytes));
     }
@@ -62,17 +62,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_more_is_kept_than_may_be_and_what_is_read_often_stays() {
-        let kept = BlobCache::new(1 << 20, &Metrics::new());
+    fn stays_within_capacity_and_keeps_hot_blobs() {
+        let cache = BlobCache::new(1 << 20, &Metrics::new());
         let bytes = Bytes::from(vec![7; 4096]);
-        kept.keep(BlobId(0), &bytes);
+        cache.insert(BlobId(0), &bytes);
         for id in 1..10_000 {
-            assert_eq!(kept.get(BlobId(0)).as_ref(), Some(&bytes), "{id}");
-            kept.keep(BlobId(id), &bytes);
+            assert_eq!(cache.get(BlobId(0)).as_ref(), Some(&bytes), "{id}");
+            cache.insert(BlobId(id), &bytes);
         }
-        assert!(kept.blobs.weight() <= 1 << 20);
+        assert!(cache.blobs.weight() <= 1 << 20);
         let off = BlobCache::new(0, &Metrics::new());
-        off.keep(BlobId(0), &bytes);
+        off.insert(BlobId(0), &bytes);
         assert_eq!(off.get(BlobId(0)), None);
     }
 }

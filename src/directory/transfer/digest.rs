@@ -12,64 +12,64 @@ use tokio::sync::Notify;
 use crate::hooks::tuned_count;
 use ringmaster_domain::Sha256;
 use ringmaster_platform::crc::BlobCrc;
-use ringmaster_platform::hashing::{Hasher, Md5Hasher, update_together};
+use ringmaster_platform::hashing::{Md5Hasher, Sha256Hasher, update_together};
 use ringmaster_platform::task::{self, BlockingTask};
 
 /// The largest piece that is forwarded. The timeout per piece sets the minimum rate, so pieces should be small; each
 /// wakes a task per server, so they should not be tiny. An estimate: no upload slower than 128 KiB in 3 s is useful.
-pub(crate) const PIECE: usize = 128 * 1024;
+pub(crate) const PIECE_BYTES: usize = 128 * 1024;
 
 /// Less than this is hashed on the calling task, blocking it for about 20 µs. A handoff to another thread and back was
 /// measured at 75 µs on two busy cores.
-pub(super) const INLINE: usize = 32 * 1024;
+pub(super) const MAX_INLINE_BYTES: usize = 32 * 1024;
 /// The most bytes that wait to be hashed: 2 ms of work, which covers a late wake-up of the task that reads the body.
-pub(super) const WAITING: usize = 8 * PIECE;
+pub(super) const MAX_QUEUED_BYTES: usize = 8 * PIECE_BYTES;
 /// The most pieces that wait, so that a body in frames of one byte cannot fill the memory with their handles.
-const WAITING_PIECES: usize = 512;
+const MAX_QUEUED_PIECES: usize = 512;
 
 /// Hashes a stream on the blocking pool while the next bytes arrive.
 ///
-/// A job starts when the queue is half full and runs until it is empty, and a full queue blocks its producer until it is half
-/// empty. So hashing, which is the slowest serial step of an upload, never waits for a fast client, each wake-up moves at least
-/// half a queue, a slow client holds no thread, and a small body never leaves its task.
-pub(crate) struct Digest {
-    shared: Arc<Shared>,
+/// A job starts when the queue is half full and runs until it is empty, and a full queue blocks its producer until it
+/// is half empty. So hashing, which is the slowest serial step of an upload, never waits for a fast client, each
+/// wake-up moves at least half a queue, a slow client holds no thread, and a small body never leaves its task.
+pub(crate) struct BodyHasher {
+    shared: Arc<BodyHasherShared>,
     /// The latest job.
     job: Option<BlockingTask<()>>,
     /// The CRC of the bytes as they entered the queue.
     crc: BlobCrc,
 }
 
-struct Shared {
-    queue: Mutex<Queue>,
+struct BodyHasherShared {
+    queue: Mutex<BodyHashQueue>,
     half_empty: Notify,
 }
 
-struct Queue {
+struct BodyHashQueue {
     pieces: VecDeque<Bytes>,
     bytes: usize,
     max_bytes: usize,
     /// `None` while a job is running.
-    hashes: Option<Box<Hashes>>,
+    hashes: Option<Box<RunningHashes>>,
 }
 
-struct Hashes {
+struct RunningHashes {
     /// `None` for the first extent of a file, whose digest is that of `file_hash`.
-    own: Option<Hasher>,
+    blob_hash: Option<Sha256Hasher>,
     /// `None` if the body is not an extent of a larger file.
-    whole: Option<sha2::Sha256>,
+    file_hash: Option<sha2::Sha256>,
     md5: Option<Md5Hasher>,
     /// The CRC of the bytes as they were hashed.
     crc: BlobCrc,
 }
 
 /// The digests of a complete body.
-pub(crate) struct Hashed {
+pub(crate) struct BodyDigests {
     pub(crate) sha256: Sha256,
     /// The CRC that file servers verify. `None` if the bytes changed in memory before they were hashed.
     pub(crate) crc: Option<u32>,
     /// The file's SHA-256 up to the end of this body, if that is an extent.
-    pub(crate) whole: Option<HashState>,
+    pub(crate) file_hash: Option<HashState>,
     /// The file's MD5 state up to the end of this body, if requested.
     pub(crate) md5: Option<Md5Hasher>,
 }
@@ -101,40 +101,40 @@ impl HashState {
 
 /// The hashing job was cancelled because the runtime is shutting down.
 #[derive(Debug)]
-pub(crate) struct Stopping;
+pub(crate) struct HashingAborted;
 
-impl Digest {
+impl BodyHasher {
     pub(crate) fn new() -> Self {
-        Self::within(None, None).expect("there is no state to read")
+        Self::resume(None, None).expect("there is no state to read")
     }
 
     /// For the next extent of a file, whose hashes continue from `file_hash` and `md5`. `None` if `file_hash` is
     /// malformed.
-    pub(crate) fn within(whole: Option<&HashState>, md5: Option<Md5Hasher>) -> Option<Self> {
-        let own = whole.is_none_or(|state| *state != HashState::start()).then(Hasher::new);
-        let whole = match whole {
+    pub(crate) fn resume(file_hash: Option<&HashState>, md5: Option<Md5Hasher>) -> Option<Self> {
+        let blob_hash = file_hash.is_none_or(|state| *state != HashState::start()).then(Sha256Hasher::new);
+        let file_hash = match file_hash {
             Some(state) => Some(state.hash()?),
             None => None,
         };
-        let queue = Queue {
+        let queue = BodyHashQueue {
             pieces: VecDeque::new(),
             bytes: 0,
-            max_bytes: tuned_count("bytes waiting to be hashed", WAITING, 4096..=128 * 1024),
-            hashes: Some(Box::new(Hashes { own, whole, md5, crc: BlobCrc::default() })),
+            max_bytes: tuned_count("bytes waiting to be hashed", MAX_QUEUED_BYTES, 4096..=128 * 1024),
+            hashes: Some(Box::new(RunningHashes { blob_hash, file_hash, md5, crc: BlobCrc::default() })),
         };
-        let shared = Arc::new(Shared { queue: Mutex::new(queue), half_empty: Notify::new() });
+        let shared = Arc::new(BodyHasherShared { queue: Mutex::new(queue), half_empty: Notify::new() });
         Some(Self { shared, job: None, crc: BlobCrc::default() })
     }
 
     /// Takes the next bytes. Waits only if the queue is full.
-    pub(crate) async fn update(&mut self, piece: Bytes) -> Result<(), Stopping> {
+    pub(crate) async fn update(&mut self, piece: Bytes) -> Result<(), HashingAborted> {
         self.crc.update(&piece);
         let (idle, is_full) = self.shared.queue().push(piece);
         if let Some(hashes) = idle {
             self.start(hashes);
         }
         while is_full && self.shared.queue().is_half_full() {
-            let job = self.job.as_mut().ok_or(Stopping)?;
+            let job = self.job.as_mut().ok_or(HashingAborted)?;
             tokio::select! {
                 biased;
                 () = self.shared.half_empty.notified() => {}
@@ -144,13 +144,13 @@ impl Digest {
         Ok(())
     }
 
-    pub(crate) async fn finish(mut self) -> Result<Hashed, Stopping> {
+    pub(crate) async fn finish(mut self) -> Result<BodyDigests, HashingAborted> {
         let (idle, bytes) = {
             let mut queue = self.shared.queue();
             (queue.hashes.take(), queue.bytes)
         };
         match idle {
-            Some(hashes) if bytes < tuned_count("bytes hashed in place", INLINE, 1024..=32 * 1024) => {
+            Some(hashes) if bytes < tuned_count("bytes hashed in place", MAX_INLINE_BYTES, 1024..=32 * 1024) => {
                 self.job = None;
                 self.shared.drain(hashes);
             }
@@ -158,28 +158,30 @@ impl Digest {
             None => {}
         }
         if let Some(job) = self.job {
-            job.await.map_err(|_| Stopping)?;
+            job.await.map_err(|_| HashingAborted)?;
         }
-        let Hashes { own, whole, md5, crc } = *self.shared.queue().hashes.take().ok_or(Stopping)?;
-        let state = whole.as_ref().map(HashState::of);
-        let sha256 = own.map_or_else(|| Sha256(whole.unwrap_or_default().finalize().into()), Hasher::finish);
+        let RunningHashes { blob_hash, file_hash, md5, crc } =
+            *self.shared.queue().hashes.take().ok_or(HashingAborted)?;
+        let state = file_hash.as_ref().map(HashState::of);
+        let sha256 =
+            blob_hash.map_or_else(|| Sha256(file_hash.unwrap_or_default().finalize().into()), Sha256Hasher::finish);
         let (queued, hashed) = (self.crc.finish(), crc.finish());
-        Ok(Hashed { sha256, crc: (queued == hashed).then_some(hashed), whole: state, md5 })
+        Ok(BodyDigests { sha256, crc: (queued == hashed).then_some(hashed), file_hash: state, md5 })
     }
 
-    fn start(&mut self, hashes: Box<Hashes>) {
+    fn start(&mut self, hashes: Box<RunningHashes>) {
         let shared = Arc::clone(&self.shared);
         self.job = Some(task::spawn_blocking(move || shared.drain(hashes)));
     }
 }
 
-impl Shared {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+impl BodyHasherShared {
+    fn queue(&self) -> MutexGuard<'_, BodyHashQueue> {
         self.queue.lock()
     }
 
     /// Hashes pieces until the queue is empty, and puts `hashes` back.
-    fn drain(&self, mut hashes: Box<Hashes>) {
+    fn drain(&self, mut hashes: Box<RunningHashes>) {
         loop {
             let mut queue = self.queue();
             let was_half_full = queue.is_half_full();
@@ -193,25 +195,26 @@ impl Shared {
             if wakes {
                 self.half_empty.notify_one();
             }
-            let Hashes { own, whole, md5, crc } = &mut *hashes;
-            update_together(md5.as_mut(), own.as_mut(), whole.as_mut(), &piece);
-            // Equal CRCs before and after show that the digests are of the bytes that a file server with this CRC has received.
+            let RunningHashes { blob_hash, file_hash, md5, crc } = &mut *hashes;
+            update_together(md5.as_mut(), blob_hash.as_mut(), file_hash.as_mut(), &piece);
+            // Equal CRCs before and after show that the digests are of the bytes that a file server with this CRC has
+            // received.
             crc.update(&piece);
         }
     }
 }
 
-impl Queue {
+impl BodyHashQueue {
     /// Returns the hashes if a job is to start, and whether the queue is full.
-    fn push(&mut self, piece: Bytes) -> (Option<Box<Hashes>>, bool) {
+    fn push(&mut self, piece: Bytes) -> (Option<Box<RunningHashes>>, bool) {
         self.bytes += piece.len();
         self.pieces.push_back(piece);
         let idle = if self.is_half_full() { self.hashes.take() } else { None };
-        (idle, self.bytes >= self.max_bytes || self.pieces.len() >= WAITING_PIECES)
+        (idle, self.bytes >= self.max_bytes || self.pieces.len() >= MAX_QUEUED_PIECES)
     }
 
     fn is_half_full(&self) -> bool {
-        self.bytes >= self.max_bytes / 2 || self.pieces.len() >= WAITING_PIECES / 2
+        self.bytes >= self.max_bytes / 2 || self.pieces.len() >= MAX_QUEUED_PIECES / 2
     }
 }
 
@@ -222,29 +225,29 @@ mod tests {
 
     #[tokio::test]
     async fn the_hashes_of_a_file_continue_across_its_extents() {
-        let file: Bytes = (0..3 * WAITING + 5).map(|at| (at % 251) as u8).collect();
-        let (mut whole, mut md5) = (Some(HashState::start()), Some(Md5Hasher::new()));
-        for extent in [file.slice(..64), file.slice(64..2 * WAITING), file.slice(2 * WAITING..)] {
-            let mut digest = Digest::within(whole.as_ref(), md5).expect("a valid state");
-            for piece in extent.chunks(PIECE - 1) {
+        let file: Bytes = (0..3 * MAX_QUEUED_BYTES + 5).map(|at| (at % 251) as u8).collect();
+        let (mut file_hash, mut md5) = (Some(HashState::start()), Some(Md5Hasher::new()));
+        for extent in [file.slice(..64), file.slice(64..2 * MAX_QUEUED_BYTES), file.slice(2 * MAX_QUEUED_BYTES..)] {
+            let mut digest = BodyHasher::resume(file_hash.as_ref(), md5).expect("a valid state");
+            for piece in extent.chunks(PIECE_BYTES - 1) {
                 digest.update(extent.slice_ref(piece)).await.expect("the runtime is running");
-                assert!(digest.shared.queue().bytes < WAITING);
+                assert!(digest.shared.queue().bytes < MAX_QUEUED_BYTES);
             }
             let hashed = digest.finish().await.expect("the runtime is running");
             let mut crc = BlobCrc::default();
             crc.update(&extent);
             assert_eq!((hashed.sha256, hashed.crc), (sha256(&extent), Some(crc.finish())));
-            (whole, md5) = (hashed.whole, hashed.md5);
+            (file_hash, md5) = (hashed.file_hash, hashed.md5);
         }
         let mut expected = Md5Hasher::new();
         expected.update(&file);
-        assert_eq!(whole.and_then(|whole| whole.digest()), Some(sha256(&file)));
+        assert_eq!(file_hash.and_then(|file_hash| file_hash.digest()), Some(sha256(&file)));
         assert_eq!(md5.map(Md5Hasher::finish), Some(expected.finish()));
     }
 
     #[tokio::test]
     async fn a_bit_that_flips_in_the_queue_is_detected() {
-        let mut digest = Digest::new();
+        let mut digest = BodyHasher::new();
         digest.update(Bytes::from_static(b"abc")).await.expect("the runtime is running");
         digest.shared.queue().pieces[0] = Bytes::from_static(b"abb");
         assert_eq!(digest.finish().await.expect("the runtime is running").crc, None);

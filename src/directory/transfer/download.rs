@@ -17,27 +17,27 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, sleep, timeout};
 
-use ringmaster_client::blobs::{BlobError, Blobs, Body, OpenCopy, ServerAddress};
+use ringmaster_client::blobs::{BlobClient, BlobError, BlobStream, OpenCopy, ServerAddress};
 use ringmaster_domain::{BlobId, ServerId, Sha256};
 
 /// A source has failed if it sends nothing for this long while the consumer waits.
-const STALL: Duration = Duration::from_secs(3);
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time that all sources together have to deliver the first bytes, while the client waits for a response.
-const FIRST_BYTES: Duration = Duration::from_secs(8);
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(8);
 /// The first-byte timeout when all sources are known to be down, so that clients do not wait for a machine that is off.
 /// An estimate, far above the latency of a server on the same network.
-const LAST_RESORT: Duration = Duration::from_millis(400);
+const DOWN_SERVERS_TIMEOUT: Duration = Duration::from_millis(400);
 /// After the consumer has paused this long, the source may legitimately have closed the connection.
-const PAUSE: Duration = Duration::from_secs(30);
+const LONG_PAUSE: Duration = Duration::from_secs(30);
 /// The delay before retrying a source, which may be restarting.
-const SECOND_TRY: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// After this many bytes from one source, unreachable sources may be retried. Otherwise a download of hours could not
 /// survive two restarts of each server.
-const PROGRESS: u64 = 64 * 1024 * 1024;
+const RETRY_RESET_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The blob to read.
 #[derive(Clone, Copy, Debug)]
-pub struct Blob {
+pub struct ExpectedBlob {
     pub id: BlobId,
     /// The digest in the index; `None` if the caller verifies the bytes. A copy with another digest is damaged. Copy
     /// ids are not compared, because a repair may have replaced the copy with the same bytes.
@@ -46,7 +46,7 @@ pub struct Blob {
 
 /// Reports one failure of a source during a download.
 #[derive(Debug)]
-pub struct SourceFailed {
+pub struct SourceFailure {
     pub server_id: ServerId,
     pub error: BlobError,
 }
@@ -63,23 +63,24 @@ pub enum DownloadError {
 }
 
 /// Yields all requested bytes, or ends with an error.
-pub type Download = BoxStream<'static, Result<Bytes, DownloadError>>;
+pub type DownloadStream = BoxStream<'static, Result<Bytes, DownloadError>>;
 
 /// Opens `range` of a blob at the first of `sources` (in order of preference) that gives its first bytes.
 ///
 /// # Errors
 /// When no source delivers the first bytes.
 pub async fn download(
-    blobs: Arc<dyn Blobs>,
-    blob: Blob,
+    blobs: Arc<dyn BlobClient>,
+    blob: ExpectedBlob,
     sources: Vec<ServerAddress>,
     range: Range<u64>,
-    report: impl Fn(SourceFailed) + Send + Sync + 'static,
-) -> Result<Download, DownloadError> {
-    let sources = sources.into_iter().map(|at| Source { at, standing: SourceState::Fresh }).collect();
+    report: impl Fn(SourceFailure) + Send + Sync + 'static,
+) -> Result<DownloadStream, DownloadError> {
+    let sources = sources.into_iter().map(|at| DownloadSource { at, state: SourceState::Fresh }).collect();
     let report = Box::new(report);
-    let reader = Reader { blobs, blob, sources, left: range, open: None, second_try: SECOND_TRY, report };
-    stream_of(reader, FIRST_BYTES).await
+    let reader =
+        FailoverReader { blobs, blob, sources, remaining: range, open: None, retry_delay: RETRY_DELAY, report };
+    stream_of(reader, FIRST_BYTE_TIMEOUT).await
 }
 
 /// As [`download`], for sources that are all marked down: each is tried once, with a short timeout. A server may still
@@ -87,22 +88,23 @@ pub async fn download(
 ///
 /// # Errors
 /// As [`download`].
-pub async fn download_from_the_dead(
-    blobs: Arc<dyn Blobs>,
-    blob: Blob,
+pub async fn download_from_down_servers(
+    blobs: Arc<dyn BlobClient>,
+    blob: ExpectedBlob,
     sources: Vec<ServerAddress>,
     range: Range<u64>,
-    report: impl Fn(SourceFailed) + Send + Sync + 'static,
-) -> Result<Download, DownloadError> {
-    let sources = sources.into_iter().map(|at| Source { at, standing: SourceState::Doubtful }).collect();
+    report: impl Fn(SourceFailure) + Send + Sync + 'static,
+) -> Result<DownloadStream, DownloadError> {
+    let sources = sources.into_iter().map(|at| DownloadSource { at, state: SourceState::FailedOnce }).collect();
     let report = Box::new(report);
-    let reader = Reader { blobs, blob, sources, left: range, open: None, second_try: Duration::ZERO, report };
-    stream_of(reader, LAST_RESORT).await
+    let reader =
+        FailoverReader { blobs, blob, sources, remaining: range, open: None, retry_delay: Duration::ZERO, report };
+    stream_of(reader, DOWN_SERVERS_TIMEOUT).await
 }
 
 /// Waits for the first bytes, then returns the stream, including those bytes.
-async fn stream_of(mut reader: Reader, patience: Duration) -> Result<Download, DownloadError> {
-    let first = timeout(patience, reader.next()).await.unwrap_or(Err(DownloadError::NoReplica))?;
+async fn stream_of(mut reader: FailoverReader, first_byte_timeout: Duration) -> Result<DownloadStream, DownloadError> {
+    let first = timeout(first_byte_timeout, reader.next()).await.unwrap_or(Err(DownloadError::NoReplica))?;
     Ok(stream::unfold((first, Some(reader)), |(ready, reader)| async {
         if let Some(bytes) = ready {
             return Some((Ok(bytes), (None, reader)));
@@ -121,7 +123,7 @@ async fn stream_of(mut reader: Reader, patience: Duration) -> Result<Download, D
 enum SourceState {
     Fresh,
     /// Unreachable once; retried when no fresh source is left.
-    Doubtful,
+    FailedOnce,
     /// Unreachable twice.
     Unreachable,
     /// The request was rejected, perhaps by another server at the same address.
@@ -138,58 +140,58 @@ impl SourceState {
             BlobError::Missing { .. } => Self::Missing,
             BlobError::Refused { .. } | BlobError::Full { .. } | BlobError::Unwritable { .. } => Self::Refusing,
             BlobError::Unreachable { .. } | BlobError::BodyBroken(_) => match self {
-                Self::Fresh => Self::Doubtful,
+                Self::Fresh => Self::FailedOnce,
                 _ => Self::Unreachable,
             },
         }
     }
 }
 
-struct Source {
+struct DownloadSource {
     at: ServerAddress,
-    standing: SourceState,
+    state: SourceState,
 }
 
-struct Open {
+struct ActiveSourceStream {
     /// The index into `sources`.
     source: usize,
-    body: Body,
+    body: BlobStream,
     /// Bytes delivered since the stream was opened, or since the last retry reset.
-    given: u64,
+    delivered: u64,
     /// When the consumer last received bytes, or the stream was opened.
-    asked: Instant,
+    last_read_at: Instant,
 }
 
-struct Reader {
-    blobs: Arc<dyn Blobs>,
-    blob: Blob,
-    sources: Vec<Source>,
+struct FailoverReader {
+    blobs: Arc<dyn BlobClient>,
+    blob: ExpectedBlob,
+    sources: Vec<DownloadSource>,
     /// The range that has not been delivered yet.
-    left: Range<u64>,
-    open: Option<Open>,
-    second_try: Duration,
-    report: Box<dyn Fn(SourceFailed) + Send + Sync>,
+    remaining: Range<u64>,
+    open: Option<ActiveSourceStream>,
+    retry_delay: Duration,
+    report: Box<dyn Fn(SourceFailure) + Send + Sync>,
 }
 
-impl Reader {
+impl FailoverReader {
     /// The next bytes; `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, DownloadError> {
-        while !self.left.is_empty() {
+        while !self.remaining.is_empty() {
             let Some(mut open) = self.open.take() else {
                 self.open_next().await?;
                 continue;
             };
-            let paused = open.asked.elapsed() > PAUSE;
+            let paused = open.last_read_at.elapsed() > LONG_PAUSE;
             match chunk(&mut open.body, self.sources[open.source].at.server_id).await {
                 Ok(mut bytes) => {
-                    let wanted = self.left.end - self.left.start;
+                    let wanted = self.remaining.end - self.remaining.start;
                     bytes.truncate(usize::try_from(wanted).unwrap_or(usize::MAX));
-                    self.left.start += bytes.len() as u64;
-                    open.given += bytes.len() as u64;
-                    open.asked = Instant::now();
-                    if open.given >= PROGRESS {
-                        open.given = 0;
-                        self.forgive();
+                    self.remaining.start += bytes.len() as u64;
+                    open.delivered += bytes.len() as u64;
+                    open.last_read_at = Instant::now();
+                    if open.delivered >= RETRY_RESET_BYTES {
+                        open.delivered = 0;
+                        self.allow_retries();
                     }
                     self.open = Some(open);
                     return Ok(Some(bytes));
@@ -207,46 +209,48 @@ impl Reader {
 
     /// Opens the best source there is.
     async fn open_next(&mut self) -> Result<(), DownloadError> {
-        let best = |standing| self.sources.iter().position(|source| source.standing == standing);
-        let source = match (best(SourceState::Fresh), best(SourceState::Doubtful)) {
+        let best = |state| self.sources.iter().position(|source| source.state == state);
+        let source = match (best(SourceState::Fresh), best(SourceState::FailedOnce)) {
             (Some(fresh), _) => fresh,
-            (None, Some(doubtful)) => {
-                sleep(self.second_try).await;
-                doubtful
+            (None, Some(failed_once)) => {
+                sleep(self.retry_delay).await;
+                failed_once
             }
-            (None, None) => return Err(self.verdict()),
+            (None, None) => return Err(self.final_error()),
         };
         let at = &self.sources[source].at;
-        let opened = timeout(STALL, self.blobs.get(at, self.blob.id, Some(self.left.clone()))).await;
+        let opened = timeout(STALL_TIMEOUT, self.blobs.get(at, self.blob.id, Some(self.remaining.clone()))).await;
         match opened.unwrap_or_else(|_| Err(stalled(at.server_id))) {
             Ok(OpenCopy { sha256: Some(found), .. }) if self.blob.sha256.is_some_and(|wanted| wanted != found) => {
                 self.fail(source, BlobError::Corrupt { server_id: at.server_id });
             }
-            Ok(OpenCopy { body, .. }) => self.open = Some(Open { source, body, given: 0, asked: Instant::now() }),
+            Ok(OpenCopy { body, .. }) => {
+                self.open = Some(ActiveSourceStream { source, body, delivered: 0, last_read_at: Instant::now() })
+            }
             Err(error) => self.fail(source, error),
         }
         Ok(())
     }
 
     fn fail(&mut self, source: usize, error: BlobError) {
-        let Source { at, standing } = &mut self.sources[source];
-        *standing = standing.after(&error);
-        (self.report)(SourceFailed { server_id: at.server_id, error });
+        let DownloadSource { at, state } = &mut self.sources[source];
+        *state = state.after(&error);
+        (self.report)(SourceFailure { server_id: at.server_id, error });
     }
 
-    fn forgive(&mut self) {
+    fn allow_retries(&mut self) {
         for source in &mut self.sources {
-            if source.standing == SourceState::Unreachable {
-                source.standing = SourceState::Doubtful;
+            if source.state == SourceState::Unreachable {
+                source.state = SourceState::FailedOnce;
             }
         }
     }
 
     /// The blob is corrupt only if every source is damaged or missing, since an unreachable one may have a good copy.
-    fn verdict(&self) -> DownloadError {
-        let mut known = self.sources.iter().map(|source| source.standing);
-        let hopeless = known.clone().all(|standing| matches!(standing, SourceState::Missing | SourceState::Damaged));
-        if hopeless && known.any(|standing| standing == SourceState::Damaged) {
+    fn final_error(&self) -> DownloadError {
+        let mut known = self.sources.iter().map(|source| source.state);
+        let all_bad = known.clone().all(|state| matches!(state, SourceState::Missing | SourceState::Damaged));
+        if all_bad && known.any(|state| state == SourceState::Damaged) {
             DownloadError::Corrupt
         } else {
             DownloadError::NoReplica
@@ -255,9 +259,9 @@ impl Reader {
 }
 
 /// The next non-empty chunk. An early end of the body is an error.
-async fn chunk(body: &mut Body, server_id: ServerId) -> Result<Bytes, BlobError> {
+async fn chunk(body: &mut BlobStream, server_id: ServerId) -> Result<Bytes, BlobError> {
     loop {
-        match timeout(STALL, body.next()).await {
+        match timeout(STALL_TIMEOUT, body.next()).await {
             Ok(Some(Ok(bytes))) if bytes.is_empty() => {}
             Ok(Some(chunk)) => return chunk,
             Ok(None) => {
@@ -270,5 +274,5 @@ async fn chunk(body: &mut Body, server_id: ServerId) -> Result<Bytes, BlobError>
 }
 
 fn stalled(server_id: ServerId) -> BlobError {
-    BlobError::Unreachable { server_id, cause: format!("it sent no data for {} s", STALL.as_secs()) }
+    BlobError::Unreachable { server_id, cause: format!("it sent no data for {} s", STALL_TIMEOUT.as_secs()) }
 }

@@ -4,12 +4,12 @@
 //! `min_copies`, because one is better than none; repair makes the rest.
 
 use super::store_file::upload_error;
-use super::upload::{Upload, UploadBody, send};
+use super::upload::{BlobUpload, UploadBody, send};
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
+use crate::node::SharedNode;
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
 use ringmaster_domain::rows::Extent;
-use ringmaster_domain::terms::{NewHome, Receipt, Slot};
+use ringmaster_domain::terms::{Receipt, ReplicaSetChange, ReplicaSlot};
 use ringmaster_domain::{ClusterTime, CopyId, ExtentAt, Outcome, Proposal, command, query};
 use ringmaster_protocol::problem::Code;
 
@@ -24,13 +24,13 @@ enum ExistingCopy {
     Intact(StoredCopy),
 }
 
-/// Stores `body` if it has the extent's size and digest, and records the copies. Copies that are not recorded in the end are
-/// left for a retry or the inventory to adopt.
-pub(crate) async fn refill(node: &App, at: ExtentAt, extent: &Extent, body: UploadBody<'_>) -> ApiResult<()> {
+/// Stores `body` if it has the extent's size and digest, and records the copies. Copies that are not recorded in the
+/// end are left for a retry or the inventory to adopt.
+pub(crate) async fn refill(node: &SharedNode, at: ExtentAt, extent: &Extent, body: UploadBody<'_>) -> ApiResult<()> {
     let Extent { blob_id, size, sha256, .. } = *extent;
     let began = node.handle().cluster_time();
     let (candidates, _lease) = match node.place(blob_id, size, Vec::new()).await {
-        Ok(placed) => (placed.targets.clone(), Some(placed)),
+        Ok(placement) => (placement.targets.clone(), Some(placement)),
         Err(error) => {
             let mut servers = node.substitutes(&[], &[]).await?;
             let chosen = blob_id.0.checked_rem(servers.len() as u128).ok_or(error)?;
@@ -50,20 +50,26 @@ pub(crate) async fn refill(node: &App, at: ExtentAt, extent: &Extent, body: Uplo
                     return Ok(());
                 }
             }
-            Err(error) => node.note_blob_error(&error),
+            Err(error) => node.record_blob_error(&error),
         }
     }
     if targets.is_empty() {
         return Err(try_again());
     }
     let targets = node.fresh_copies(&targets);
-    let upload =
-        Upload { blob_id, targets, length: Some(size), max_bytes: size, expected_sha256: Some(sha256), whole: None };
+    let upload = BlobUpload {
+        blob_id,
+        targets,
+        length: Some(size),
+        max_bytes: size,
+        expected_sha256: Some(sha256),
+        whole: None,
+    };
     let sent = send(&node.blobs, upload, None, body).await.map_err(|error| upload_error(error, size))?;
     // A server holds one copy of a blob. The damaged one goes only now that the digest of its replacement is verified.
     for (server, copy_id) in damaged {
         if let Err(error) = node.blobs.delete(&server, blob_id, copy_id).await {
-            node.note_blob_error(&error);
+            node.record_blob_error(&error);
         }
     }
     let received_at = node.handle().cluster_time();
@@ -71,7 +77,7 @@ pub(crate) async fn refill(node: &App, at: ExtentAt, extent: &Extent, body: Uplo
     if record(node, at, extent, &stored.copies, received_at).await? { Ok(()) } else { Err(try_again()) }
 }
 
-async fn existing_copy(node: &App, server: &ServerAddress, extent: &Extent) -> Result<ExistingCopy, BlobError> {
+async fn existing_copy(node: &SharedNode, server: &ServerAddress, extent: &Extent) -> Result<ExistingCopy, BlobError> {
     let copy_id = match node.blobs.head(server, extent.blob_id).await {
         Ok(copy) => copy.copy_id,
         // An upload replaces a copy that cannot be identified.
@@ -87,7 +93,7 @@ async fn existing_copy(node: &App, server: &ServerAddress, extent: &Extent) -> R
 
 /// Adds the copies to the record, and returns whether the extent is no longer lost.
 async fn record(
-    node: &App,
+    node: &SharedNode,
     at: ExtentAt,
     extent: &Extent,
     copies: &[StoredCopy],
@@ -98,11 +104,12 @@ async fn record(
     };
     current.replicas.retain(|replica| copies.iter().all(|copy| copy.server_id != replica.server_id));
     current.replicas.sort_by_key(|replica| replica.damaged);
-    let made = copies.iter().map(|copy| {
-        Slot::Made(Receipt { server_id: copy.server_id, epoch: copy.epoch, copy_id: copy.copy_id, received_at })
+    let created = copies.iter().map(|copy| {
+        ReplicaSlot::Made(Receipt { server_id: copy.server_id, epoch: copy.epoch, copy_id: copy.copy_id, received_at })
     });
-    let slots = made.chain(current.replicas.iter().map(|it| Slot::Kept(it.server_id))).take(MAX_REPLICAS).collect();
-    let changes = vec![NewHome { at, blob_id: extent.blob_id, placement_rev: current.placement_rev, slots }];
+    let slots =
+        created.chain(current.replicas.iter().map(|it| ReplicaSlot::Kept(it.server_id))).take(MAX_REPLICAS).collect();
+    let changes = vec![ReplicaSetChange { at, blob_id: extent.blob_id, placement_rev: current.placement_rev, slots }];
     let command = command::Rehome { changes }.into();
     let outcome = node.propose(Proposal::new(command)).await?;
     Ok(matches!(outcome, Outcome::Rehomed { refused } if refused.is_empty()))

@@ -6,13 +6,13 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 
-use super::digest::Digest;
+use super::digest::BodyHasher;
 use super::upload::UploadError;
 use ringmaster_domain::Sha256;
 
 /// The size and digest of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub struct BodySummary {
     pub size: u64,
     pub sha256: Sha256,
 }
@@ -24,9 +24,9 @@ pub struct Summary {
 pub async fn hash_only<E: Display>(
     body: impl Stream<Item = Result<Bytes, E>>,
     max_bytes: u64,
-) -> Result<Summary, UploadError> {
+) -> Result<BodySummary, UploadError> {
     let mut body = pin!(body);
-    let mut digest = Digest::new();
+    let mut digest = BodyHasher::new();
     let mut size = 0_u64;
     while let Some(frame) = body.next().await {
         let frame = frame.map_err(|error| UploadError::ClientBroke(error.to_string()))?;
@@ -36,7 +36,7 @@ pub async fn hash_only<E: Display>(
         }
         digest.update(frame).await?;
     }
-    Ok(Summary { size, sha256: digest.finish().await?.sha256 })
+    Ok(BodySummary { size, sha256: digest.finish().await?.sha256 })
 }
 
 #[cfg(test)]
@@ -44,7 +44,7 @@ mod tests {
     use futures_util::stream;
 
     use super::*;
-    use crate::transfer::digest::{INLINE, WAITING};
+    use crate::transfer::digest::{MAX_INLINE_BYTES, MAX_QUEUED_BYTES};
 
     fn body(frames: &[usize]) -> (Vec<u8>, Vec<Result<Bytes, String>>) {
         let mut all = Vec::new();
@@ -60,7 +60,7 @@ mod tests {
     #[tokio::test]
     async fn the_digest_is_that_of_the_bytes_in_order() {
         let tiny = vec![1; 5_000];
-        let huge = [3 * 1024 * 1024, 0, 1, INLINE, INLINE - 1, WAITING + 1, 7];
+        let huge = [3 * 1024 * 1024, 0, 1, MAX_INLINE_BYTES, MAX_INLINE_BYTES - 1, MAX_QUEUED_BYTES + 1, 7];
         for frames in [&[][..], &[0], &[1], &tiny, &huge] {
             let (all, parts) = body(frames);
             let summary = hash_only(stream::iter(parts), u64::MAX).await.expect("a whole body");

@@ -19,59 +19,59 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 
 use super::digest::HashState;
-use super::stretch::Stretches;
+use super::sections::SectionedBody;
 use super::upload::{UploadBody, UploadError};
 use crate::error::{ApiError, ApiResult};
 use crate::hooks::tuned;
-use crate::node::App;
-use crate::service::caller::Actor;
-use ringmaster_domain::attributes::Attributes;
+use crate::node::SharedNode;
+use crate::service::caller::CommandActor;
+use ringmaster_domain::attributes::VersionAttributes;
 use ringmaster_domain::query;
-use ringmaster_domain::terms::{NewContent, Operation, Purpose};
+use ringmaster_domain::terms::{NewContent, Operation, UploadPurpose};
 use ringmaster_domain::{Command, ContentId, Md5, Outcome, Sha256, UserId, command};
 use ringmaster_platform::hashing::Md5Hasher;
 
-mod ahead;
 mod blob;
 mod copies;
 mod errors;
 mod extents;
+mod out_of_order;
 mod parts;
 mod pipeline;
 mod resumed;
 
-pub use ahead::ExtentAhead;
-pub(crate) use ahead::receive_ahead;
-pub(crate) use blob::{BlobWriter, Order};
+pub(crate) use blob::{BlobSpec, BlobWriter};
 pub(crate) use errors::{over_quota, too_large, upload_error};
-pub(crate) use extents::{Begin, Sending};
-pub(crate) use parts::{NewPart, StoredPart, complete_parts, put_part};
+pub(crate) use extents::{BeginUploadParams, ExtentUpload};
+pub use out_of_order::OutOfOrderExtent;
+pub(crate) use out_of_order::receive_out_of_order;
+pub(crate) use parts::{PartSpec, StoredPart, complete_parts, put_part};
 use pipeline::{ExtentSource, SentExtent, append_extents};
-pub(crate) use resumed::{finish_empty, receive};
+pub(crate) use resumed::{finish_received, receive};
 
 /// How long a single-request upload may wait for its next extent, which allows rates down to a few kilobytes a second.
 /// An upload left by a crashed node expires after this time.
-const IDLE_MS: u64 = 6 * 60 * 60 * 1000;
+const IDLE_TIMEOUT_MS: u64 = 6 * 60 * 60 * 1000;
 /// The idle timeout of a restore, which another node may resume.
-const RESTORE_IDLE_MS: u64 = 24 * 60 * 60 * 1000;
+const RESTORE_IDLE_TIMEOUT_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The declared properties and the limits of a body.
-pub(crate) struct Incoming {
+pub(crate) struct IncomingFileSpec {
     pub(crate) length: Option<u64>,
     /// An upper bound on the size, if known; at least `length`. Placement uses it.
-    pub(crate) at_most: Option<u64>,
+    pub(crate) size_hint: Option<u64>,
     pub(crate) max_bytes: u64,
     pub(crate) content_type: String,
     /// The expected SHA-256, if the client sent one.
     pub(crate) digest: Option<Sha256>,
-    pub(crate) verify: Option<Verify>,
+    pub(crate) verify: Option<DigestVerifier>,
 }
 
 /// Receives the SHA-256 and the MD5 of a complete body, and returns whether it may be stored. MD5 is computed only for
 /// this.
-pub(crate) type Verify = Arc<dyn Fn(Sha256, Md5) -> bool + Send + Sync>;
+pub(crate) type DigestVerifier = Arc<dyn Fn(Sha256, Md5) -> bool + Send + Sync>;
 
-impl Incoming {
+impl IncomingFileSpec {
     fn interrupted(&self, cause: String) -> ApiError {
         upload_error(UploadError::ClientBroke(cause), self.max_bytes)
     }
@@ -87,77 +87,69 @@ impl Incoming {
 
 /// The parts of a commit that are known only after the last byte of the body.
 #[derive(Default)]
-pub(crate) struct Last {
+pub(crate) struct CommitFields {
     /// `None` if the command is idempotent.
     pub(crate) operation: Option<Operation>,
-    pub(crate) attributes: Option<Box<Attributes>>,
+    pub(crate) attributes: Option<Box<VersionAttributes>>,
 }
 
 /// Stores and commits one file.
-pub(crate) struct StoreFile<'a> {
-    pub(crate) node: &'a App,
-    pub(crate) actor: Actor,
-    pub(crate) purpose: Purpose,
+pub(crate) struct FileWriteTask<'a> {
+    pub(crate) node: &'a SharedNode,
+    pub(crate) actor: CommandActor,
+    pub(crate) purpose: UploadPurpose,
     /// The content id to preserve when restoring from a backup.
     pub(crate) content_id: Option<ContentId>,
 }
 
-impl StoreFile<'_> {
+impl FileWriteTask<'_> {
     /// Stores and commits `body`. `commit_fields` is called with its size and digest.
     pub(crate) async fn run(
         &self,
-        incoming: Incoming,
+        incoming: IncomingFileSpec,
         mut body: UploadBody<'_>,
-        last: &(dyn Fn(u64, &Sha256) -> Last + Sync),
+        commit_fields: &(dyn Fn(u64, &Sha256) -> CommitFields + Sync),
     ) -> ApiResult<Outcome> {
-        let Incoming { length, max_bytes, .. } = incoming;
+        let IncomingFileSpec { length, max_bytes, .. } = incoming;
         if length.is_some_and(|length| length > max_bytes) {
             return Err(too_large(max_bytes));
         }
         let extent_bytes = self.node.handle().read_hint(|store| query::policy(store)).await?.extent_bytes;
         let small = length.is_some_and(|length| length <= extent_bytes);
         let writer = BlobWriter { node: self.node };
-        let mut sending = None;
+        let mut upload = None;
         if length.is_some() && !small {
-            sending = Some(self.begin(&incoming).await?);
+            upload = Some(self.begin(&incoming).await?);
         }
         // An interrupted restore resumes at its offset.
-        let done = sending.as_ref().map_or(0, Sending::offset);
-        let mut body = Stretches::new(Bytes::new(), &mut body);
-        body.begin(done);
+        let offset = upload.as_ref().map_or(0, ExtentUpload::offset);
+        let mut body = SectionedBody::new(Bytes::new(), &mut body);
+        body.begin(offset);
         while let Some(frame) = body.next().await {
             frame.map_err(|cause| incoming.interrupted(cause))?;
         }
-        if let Some(sending) = &sending
-            && length == Some(done)
+        if let Some(upload) = &upload
+            && length == Some(offset)
         {
-            incoming.check(sending.digest()?, None)?;
-            return self.finish(sending, last).await;
+            incoming.check(upload.digest()?, None)?;
+            return self.finish(upload, commit_fields).await;
         }
-        let hash = sending.as_ref().map(|sending| sending.hash().clone()).or_else(|| (!small).then(HashState::start));
+        let hash = upload.as_ref().map(|upload| upload.hash().clone()).or_else(|| (!small).then(HashState::start));
         let md5 = incoming.verify.is_some().then(Md5Hasher::new);
-        let mut source = FileExtentSource {
-            writer,
-            incoming: &incoming,
-            body,
-            extent_bytes,
-            offset: done,
-            hash,
-            md5,
-            has_more: true,
-        };
+        let mut source =
+            FileExtentSource { writer, incoming: &incoming, body, extent_bytes, offset, hash, md5, has_more: true };
         let first = source.send().await?;
-        if source.has_more && sending.is_none() {
-            sending = Some(self.begin(&incoming).await?);
+        if source.has_more && upload.is_none() {
+            upload = Some(self.begin(&incoming).await?);
         }
-        if let Some(sending) = sending {
-            let sending = Box::pin(append_extents(self.node, sending, first, &mut source)).await?;
-            return self.finish(&sending, last).await;
+        if let Some(upload) = upload {
+            let upload = Box::pin(append_extents(self.node, upload, first, &mut source)).await?;
+            return self.finish(&upload, commit_fields).await;
         }
-        let brought = writer.store(first.blob).await?;
-        let Last { operation, attributes } = last(brought.blob.size, &brought.blob.sha256);
+        let uncommitted = writer.store(first.blob).await?;
+        let CommitFields { operation, attributes } = commit_fields(uncommitted.blob.size, &uncommitted.blob.sha256);
         writer
-            .commit(brought, |blob, receipts| {
+            .commit(uncommitted, |blob, receipts| {
                 let content = NewContent {
                     blob_id: blob.blob_id,
                     size: blob.size,
@@ -171,29 +163,37 @@ impl StoreFile<'_> {
             .await
     }
 
-    async fn finish(&self, sending: &Sending, last: &(dyn Fn(u64, &Sha256) -> Last + Sync)) -> ApiResult<Outcome> {
-        let last = last(sending.offset(), &sending.digest()?);
-        sending.finish(Some(self.purpose.clone()), last).await
+    async fn finish(
+        &self,
+        upload: &ExtentUpload,
+        commit_fields: &(dyn Fn(u64, &Sha256) -> CommitFields + Sync),
+    ) -> ApiResult<Outcome> {
+        let commit_fields = commit_fields(upload.offset(), &upload.digest()?);
+        upload.finish(Some(self.purpose.clone()), commit_fields).await
     }
 
-    async fn begin(&self, incoming: &Incoming) -> ApiResult<Sending> {
-        let restores = matches!(self.purpose, Purpose::Restore { .. });
+    async fn begin(&self, incoming: &IncomingFileSpec) -> ApiResult<ExtentUpload> {
+        let is_restore = matches!(self.purpose, UploadPurpose::Restore { .. });
         let upload_id = self.content_id.unwrap_or_else(|| ContentId(self.node.clock.random_u128()));
-        let begin = Begin {
+        let begin = BeginUploadParams {
             upload_id,
             content_type: incoming.content_type.clone(),
             // The attributes are known only after the last byte.
             attributes: None,
             length: incoming.length,
-            idle_ms: if restores { RESTORE_IDLE_MS } else { tuned("idle time of a write", IDLE_MS, 30_000..=45_000) },
+            idle_ms: if is_restore {
+                RESTORE_IDLE_TIMEOUT_MS
+            } else {
+                tuned("idle time of a write", IDLE_TIMEOUT_MS, 30_000..=45_000)
+            },
             purpose: self.purpose.clone(),
         };
-        let begun = extents::begin_upload(self.node, &self.actor, begin).await?;
-        let mut sending = Sending::of(self.node, self.actor.clone(), &begun);
-        if !restores {
-            sending.give_up_when_dropped();
+        let started = extents::begin_upload(self.node, &self.actor, begin).await?;
+        let mut upload = ExtentUpload::of(self.node, self.actor.clone(), &started);
+        if !is_restore {
+            upload.abort_on_drop();
         }
-        Ok(sending)
+        Ok(upload)
     }
 
     /// The command that gives the file this content.
@@ -205,8 +205,8 @@ impl StoreFile<'_> {
 /// The extents of a file that arrives in one request.
 struct FileExtentSource<'a, 'body> {
     writer: BlobWriter<'a>,
-    incoming: &'a Incoming,
-    body: Stretches<'a, UploadBody<'body>>,
+    incoming: &'a IncomingFileSpec,
+    body: SectionedBody<'a, UploadBody<'body>>,
     extent_bytes: u64,
     /// Where the next extent starts.
     offset: u64,
@@ -219,22 +219,22 @@ struct FileExtentSource<'a, 'body> {
 impl FileExtentSource<'_, '_> {
     /// Sends the next extent. The last one is returned only if the file matches its declared digests.
     async fn send(&mut self) -> ApiResult<SentExtent> {
-        let Incoming { length, at_most, max_bytes, .. } = *self.incoming;
+        let IncomingFileSpec { length, size_hint, max_bytes, .. } = *self.incoming;
         self.body.begin(self.extent_bytes);
-        let order = Order {
+        let spec = BlobSpec {
             length: length.map(|length| length.saturating_sub(self.offset).min(self.extent_bytes)),
-            at_most: at_most.map(|most| most.saturating_sub(self.offset).min(self.extent_bytes)),
+            size_hint: size_hint.map(|hint| hint.saturating_sub(self.offset).min(self.extent_bytes)),
             max_bytes: max_bytes.saturating_sub(self.offset),
-            limit: max_bytes,
+            max_file_bytes: max_bytes,
             digest: None,
-            whole: self.hash.take(),
+            file_hash: self.hash.take(),
         };
-        let mut blob = self.writer.send(order, self.md5.take(), &mut self.body).await?;
+        let mut blob = self.writer.send(spec, self.md5.take(), &mut self.body).await?;
         self.offset += blob.sent.size;
-        (self.hash, self.md5) = (blob.sent.hashed.whole.clone(), blob.sent.hashed.md5.take());
+        (self.hash, self.md5) = (blob.sent.digests.file_hash.clone(), blob.sent.digests.md5.take());
         self.has_more = self.body.has_more().await.map_err(|cause| self.incoming.interrupted(cause))?;
         if !self.has_more {
-            let sha256 = self.hash.as_ref().and_then(HashState::digest).unwrap_or(blob.sent.hashed.sha256);
+            let sha256 = self.hash.as_ref().and_then(HashState::digest).unwrap_or(blob.sent.digests.sha256);
             self.incoming.check(sha256, self.md5.take())?;
         } else if length == Some(self.offset) {
             return Err(self.incoming.interrupted("it is longer than its Content-Length".to_owned()));
@@ -255,22 +255,24 @@ impl ExtentSource for FileExtentSource<'_, '_> {
 
 /// The command that commits a single-extent content for `purpose`.
 pub(crate) fn change_command(
-    purpose: Purpose,
+    purpose: UploadPurpose,
     user: UserId,
     content_id: Option<ContentId>,
     content: NewContent,
 ) -> Command {
     match purpose {
-        Purpose::Write { at, replace, locked, shown: _ } => {
+        UploadPurpose::Write { at, replace, locked, shown: _ } => {
             Command::Write(command::Write { user, at, content, replace, locked })
         }
-        Purpose::Update { file, precondition, lock } => {
+        UploadPurpose::Update { file, precondition, lock } => {
             Command::Update(command::Update { user, file, content, precondition, lock })
         }
-        Purpose::Restore { backup, row } => {
+        UploadPurpose::Restore { backup, row } => {
             let content_id = content_id.unwrap_or_else(|| ContentId::of(content.blob_id));
             Command::RestoreContent(command::RestoreContent { backup, content_id, row, content })
         }
-        Purpose::Part { upload_id, number } => Command::PutPart(command::PutPart { user, upload_id, number, content }),
+        UploadPurpose::Part { upload_id, number } => {
+            Command::PutPart(command::PutPart { user, upload_id, number, content })
+        }
     }
 }

@@ -1,8 +1,8 @@
 //! Streams one body to several file servers at once.
 //!
-//! The loop: take a frame from the client, cut it into pieces, hash each, put each into the small buffer of every target
-//! (a *lane*, with a task of its own that streams it to its server). The client is read no faster than the slowest
-//! target takes, so memory is bounded by the buffers, and a target that is too slow is dropped.
+//! The loop: take a frame from the client, cut it into pieces, hash each, put each into the small buffer of every
+//! target (a *lane*, with a task of its own that streams it to its server). The client is read no faster than the
+//! slowest target takes, so memory is bounded by the buffers, and a target that is too slow is dropped.
 //!
 //! **A file server keeps nothing until it has the digests** ([`BlobClient::put_hashed`]), which it gets only after the
 //! body has ended and passed its checks. Deleting a refused body afterwards would leave a blob on the disks after a
@@ -21,22 +21,22 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::Stream;
 
-use super::digest::{Digest, HashState, Hashed, Stopping};
-use ringmaster_client::blobs::{BlobError, Blobs, ServerAddress, StoredCopy};
+use super::digest::{BodyDigests, BodyHasher, HashState, HashingAborted};
+use ringmaster_client::blobs::{BlobClient, BlobError, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId, ServerId, Sha256};
 use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_protocol::batch::small_copy_bytes;
-use ringmaster_protocol::blob::Digests;
+use ringmaster_protocol::blob::BlobDigests;
 
 mod checked;
 mod lane;
 mod lanes;
 mod restore;
 
-pub use restore::{Restored, discard, restore_copies};
+pub use restore::{ReplacementCopies, discard, restore_copies};
 
-use checked::Checked;
-use lanes::Lanes;
+use checked::CheckedUploadBody;
+use lanes::UploadLanes;
 
 /// The body of an upload. An error says why it was interrupted. The stream's type is erased so that the upload path is
 /// compiled only once.
@@ -44,7 +44,7 @@ pub type UploadBody<'a> = &'a mut (dyn Stream<Item = Result<Bytes, String>> + Un
 
 /// A body to be stored.
 #[derive(Clone, Debug)]
-pub struct Upload {
+pub struct BlobUpload {
     pub blob_id: BlobId,
     /// The servers, the primary first, each once and with a fresh id for its copy.
     pub targets: Vec<(ServerAddress, CopyId)>,
@@ -60,7 +60,7 @@ pub struct Upload {
 
 /// A body that is durable on at least one file server. The owner must commit or [`discard`] the copies.
 #[derive(Clone, Debug)]
-pub struct Uploaded {
+pub struct UploadedBlob {
     pub blob_id: BlobId,
     pub size: u64,
     pub sha256: Sha256,
@@ -104,8 +104,8 @@ fn list(errors: &[BlobError]) -> String {
     errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
-impl From<Stopping> for UploadError {
-    fn from(Stopping: Stopping) -> Self {
+impl From<HashingAborted> for UploadError {
+    fn from(HashingAborted: HashingAborted) -> Self {
         Self::Stopping
     }
 }
@@ -121,57 +121,57 @@ impl From<Stopping> for UploadError {
 /// # Errors
 /// See [`UploadError`]. The servers store nothing, or their copies are deleted soon after.
 pub async fn upload<E: Display>(
-    blobs: &Arc<dyn Blobs>,
-    upload: Upload,
+    blobs: &Arc<dyn BlobClient>,
+    upload: BlobUpload,
     body: impl Stream<Item = Result<Bytes, E>>,
-) -> Result<Uploaded, UploadError> {
+) -> Result<UploadedBlob, UploadError> {
     send(blobs, upload, None, body).await?.store().await
 }
 
 /// A body that its targets have been sent but do not keep yet. Dropping it cancels the upload.
-pub(crate) struct Sent {
+pub(crate) struct SentBody {
     pub(crate) size: u64,
-    pub(crate) hashed: Hashed,
-    lanes: Lanes,
+    pub(crate) digests: BodyDigests,
+    lanes: UploadLanes,
 }
 
-impl Sent {
+impl SentBody {
     /// The second half of [`upload`]: has the targets store the body, and waits for their receipts.
-    pub(crate) async fn store(self) -> Result<Uploaded, UploadError> {
-        let Self { size, hashed: Hashed { sha256, crc, whole, .. }, lanes } = self;
+    pub(crate) async fn store(self) -> Result<UploadedBlob, UploadError> {
+        let Self { size, digests: BodyDigests { sha256, crc, file_hash: whole, .. }, lanes } = self;
         let crc = crc.ok_or_else(|| UploadError::Disagree("the data changed in this node's memory".to_owned()))?;
-        Ok(Uploaded { whole, ..lanes.finish(size, Digests { sha256, crc }).await? })
+        Ok(UploadedBlob { whole, ..lanes.finish(size, BlobDigests { sha256, crc }).await? })
     }
 }
 
 /// The first half of [`upload`]: reads, hashes and sends the body. It is also added to `md5`.
 pub(crate) async fn send<E: Display>(
-    blobs: &Arc<dyn Blobs>,
-    upload: Upload,
+    blobs: &Arc<dyn BlobClient>,
+    upload: BlobUpload,
     md5: Option<Md5Hasher>,
     body: impl Stream<Item = Result<Bytes, E>>,
-) -> Result<Sent, UploadError> {
+) -> Result<SentBody, UploadError> {
     if upload.length.is_some_and(|length| length > upload.max_bytes) {
         return Err(UploadError::TooLarge);
     }
-    let Upload { blob_id, targets, length, max_bytes, expected_sha256, whole } = upload;
+    let BlobUpload { blob_id, targets, length, max_bytes, expected_sha256, whole } = upload;
     let unreadable = || UploadError::Disagree("cannot read the hash state of the file".to_owned());
-    let digest = Digest::within(whole.as_ref(), md5).ok_or_else(unreadable)?;
+    let digest = BodyHasher::resume(whole.as_ref(), md5).ok_or_else(unreadable)?;
     let (body, frame, size) = (pin!(body), Bytes::new(), 0);
-    let mut body = Checked { body, digest, frame, size, length, max_bytes, expected_sha256 };
+    let mut body = CheckedUploadBody { body, hasher: digest, frame, size, length, max_bytes, expected_sha256 };
     if length.is_some_and(|length| length <= small_copy_bytes()) {
         // Copied, because a frame of one byte keeps all of the buffer that it was received in.
         let mut bytes = BytesMut::new();
         while let Some(piece) = body.next().await? {
             bytes.extend_from_slice(&piece);
         }
-        let (size, hashed) = body.end().await?;
-        return Ok(Sent { size, hashed, lanes: Lanes::sending(blobs, targets, blob_id, &bytes.freeze())? });
+        let (size, digests) = body.end().await?;
+        return Ok(SentBody { size, digests, lanes: UploadLanes::batched(blobs, targets, blob_id, &bytes.freeze())? });
     }
-    let mut lanes = Lanes::open(blobs, targets, blob_id, length, max_bytes)?;
+    let mut lanes = UploadLanes::open(blobs, targets, blob_id, length, max_bytes)?;
     while let Some(piece) = body.next().await? {
         lanes.send(piece).await?;
     }
-    let (size, hashed) = body.end().await?;
-    Ok(Sent { size, hashed, lanes })
+    let (size, digests) = body.end().await?;
+    Ok(SentBody { size, digests, lanes })
 }

@@ -1,17 +1,17 @@
 //! Changes of a bucket's settings, and of its cluster-wide name.
 
-use super::Change;
+use super::StateChange;
 use crate::rows::{
     Bucket, BucketChange, BucketDocument, DocumentKind, Entry, ObjectLockSettings, Ownership, PublishedName, Versioning,
 };
+use crate::rule_error::{RuleError, reject, require, split_rejection};
 use crate::rules::{self, MAX_BUCKET_NAMES};
-use crate::stop::{Stop, reject, require, settle};
 use crate::terms::SignupMode;
 use crate::{Fault, FileId, RejectionKind, Schema, iam, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Validates and stores one setting. The caller has checked that the user may manage the bucket.
-    pub(crate) fn set_bucket(&mut self, bucket: &Entry, setting: &BucketChange) -> Result<(), Stop> {
+    pub(crate) fn set_bucket(&mut self, bucket: &Entry, setting: &BucketChange) -> Result<(), RuleError> {
         let mut row = self.bucket_row(bucket)?;
         self.put_setting(bucket, &mut row, setting)?;
         if !row.is_empty() {
@@ -26,7 +26,7 @@ impl Change<'_> {
         Ok(row.unwrap_or_else(|| Bucket { owner: bucket.owner, ..Bucket::default() }))
     }
 
-    fn put_setting(&mut self, bucket: &Entry, row: &mut Bucket, setting: &BucketChange) -> Result<(), Stop> {
+    fn put_setting(&mut self, bucket: &Entry, row: &mut Bucket, setting: &BucketChange) -> Result<(), RuleError> {
         let (id, invalid) = (bucket.file_id, RejectionKind::InvalidRequest);
         let block = rules::public_access_block(self.store, Some(row))?;
         match setting {
@@ -98,15 +98,16 @@ impl Change<'_> {
         row: &mut Bucket,
         kind: DocumentKind,
         document: Option<BucketDocument>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         row.note(kind, document.as_ref());
         let Some(document) = document else { return Ok(tables::delete_bucket_document(self.store, id, kind)?) };
         rules::check_bucket_document(&document)?;
         Ok(tables::put_bucket_document(self.store, id, &document)?)
     }
 
-    /// Gives the bucket its name cluster-wide, unless it has it already. A refusal changes nothing. The caller writes `row`.
-    fn publish(&mut self, bucket: &Entry, row: &mut Bucket, is_public: bool) -> Result<(), Stop> {
+    /// Gives the bucket its name cluster-wide, unless it has it already. A refusal changes nothing. The caller writes
+    /// `row`.
+    fn publish(&mut self, bucket: &Entry, row: &mut Bucket, is_public: bool) -> Result<(), RuleError> {
         let before = tables::published(self.store, &bucket.name)?;
         if row.published.is_none() {
             self.check_may_publish(bucket, before.as_ref())?;
@@ -127,7 +128,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn check_may_publish(&self, bucket: &Entry, before: Option<&PublishedName>) -> Result<(), Stop> {
+    fn check_may_publish(&self, bucket: &Entry, before: Option<&PublishedName>) -> Result<(), RuleError> {
         rules::check_manage(self.store)?;
         let is_admin = tables::user(self.store, bucket.owner)?.is_some_and(|owner| owner.admin);
         let detail = "signup is open on this cluster, so only admins can publish a bucket's name, which policies, ACLs \
@@ -144,12 +145,12 @@ impl Change<'_> {
         require(is_free, RejectionKind::AlreadyExists, detail)
     }
 
-    /// Publishes the name as a side effect, if that is possible. Such names get only half of the limits, so that ordinary
-    /// shares do not use up the rows that settings need.
+    /// Publishes the name as a side effect, if that is possible. Such names get only half of the limits, so that
+    /// ordinary shares do not use up the rows that settings need.
     fn try_publish(&mut self, bucket: &Entry, row: &mut Bucket) -> Result<(), Fault> {
-        let has_space = settle(rules::check_bucket_row(self.store, bucket.file_id, bucket.owner, 2))?.is_ok();
+        let has_space = split_rejection(rules::check_bucket_row(self.store, bucket.file_id, bucket.owner, 2))?.is_ok();
         if has_space {
-            settle(self.publish(bucket, row, false)).map(drop)?;
+            split_rejection(self.publish(bucket, row, false)).map(drop)?;
         }
         Ok(())
     }
@@ -178,8 +179,8 @@ impl Change<'_> {
     }
 
     /// An object in the bucket gets an ACL that grants access to others, who need the published name to find it.
-    pub(crate) fn expose_bucket(&mut self, id: FileId, is_public: bool) -> Result<(), Stop> {
-        let bucket = tables::known_entry(self.store, id)?;
+    pub(crate) fn expose_bucket(&mut self, id: FileId, is_public: bool) -> Result<(), RuleError> {
+        let bucket = tables::require_entry(self.store, id)?;
         let is_bucket = rules::is_bucket_name(&bucket.name) && rules::is_top_level(self.store, &bucket)?;
         require(is_bucket, RejectionKind::InvalidRequest, "only an object in a bucket can have an ACL")?;
         let mut row = self.bucket_row(&bucket)?;
@@ -193,9 +194,9 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// A directory has been linked at a new place; its name was `old_name`. A renamed bucket keeps its settings, but not its
-    /// published name.
-    pub(crate) fn bucket_moved(&mut self, entry: &Entry, old_name: &str) -> Result<(), Stop> {
+    /// A directory has been linked at a new place; its name was `old_name`. A renamed bucket keeps its settings, but
+    /// not its published name.
+    pub(crate) fn bucket_moved(&mut self, entry: &Entry, old_name: &str) -> Result<(), RuleError> {
         let Some(mut row) = tables::bucket(self.store, entry.file_id)? else { return Ok(()) };
         let is_bucket = rules::is_bucket_name(&entry.name) && rules::is_top_level(self.store, entry)?;
         if is_bucket && entry.name == old_name {
@@ -206,8 +207,8 @@ impl Change<'_> {
         require(is_bucket || !row.has_settings(), RejectionKind::InvalidRequest, detail)?;
         let detail = "a bucket with a policy, an ACL or CORS rules cannot be renamed: remove them first";
         require(!row.needs_name(), RejectionKind::InvalidRequest, detail)?;
-        // Otherwise any key could move a bucket aside and create one without its settings. Every key may choose ownership
-        // controls, and may rename a directory that is merely shared.
+        // Otherwise any key could move a bucket aside and create one without its settings. Every key may choose
+        // ownership controls, and may rename a directory that is merely shared.
         let name = row.published.as_deref().map(|name| tables::published(self.store, name)).transpose()?.flatten();
         let managed = Bucket { ownership: None, ..row.clone() };
         if managed.has_settings() || name.is_some_and(|name| name.was_public) {
@@ -218,7 +219,7 @@ impl Change<'_> {
     }
 
     /// Takes a name from its bucket, or ends its reservation. The bucket keeps its settings.
-    pub(crate) fn free_bucket_name(&mut self, name: &str) -> Result<(), Stop> {
+    pub(crate) fn free_bucket_name(&mut self, name: &str) -> Result<(), RuleError> {
         let unknown = || reject(RejectionKind::NotFound, "this bucket name is neither published nor reserved");
         let before = tables::published(self.store, name)?.ok_or_else(unknown)?;
         self.take_name(&before)?;
@@ -233,7 +234,7 @@ impl Change<'_> {
     }
 }
 
-fn enable_object_lock(row: &mut Bucket, settings: ObjectLockSettings) -> Result<(), Stop> {
+fn enable_object_lock(row: &mut Bucket, settings: ObjectLockSettings) -> Result<(), RuleError> {
     rules::check_object_lock_settings(&settings)?;
     let detail = "object lock needs versioning: enable versioning for the bucket first";
     require(row.versioning == Some(Versioning::Enabled), RejectionKind::InvalidRequest, detail)?;

@@ -1,20 +1,20 @@
-//! Keeps `Placements`, `Garbage`, `Repairs` and the servers' counters consistent with the copies that extents
+//! Keeps `Placements`, `GarbageRow`, `Repairs` and the servers' counters consistent with the copies that extents
 //! reference.
 
-use super::Change;
+use super::StateChange;
 use crate::placement::required_machines;
 use crate::redundancy::Margin;
-use crate::rows::{Extent, Garbage, Placement, Recount, Repair, RepairReason, Server, Tally};
-use crate::stop::{Stop, reject};
+use crate::rows::{Extent, GarbageRow, Placement, QueuedRepair, RecountProgress, RepairReason, ReplicaTally, Server};
+use crate::rule_error::{RuleError, reject};
 use crate::tables::{self, MAX_COPIES};
 use crate::terms::{NewContent, Receipt};
 use crate::{
     BlobId, ClusterTime, CopyId, ExtentAt, Fault, RejectionKind, Replica, Schema, ServerId, Sha256, backup_retention,
 };
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Builds an extent from the receipts of a commit.
-    pub(crate) fn admit(&mut self, new: &NewContent) -> Result<Extent, Stop> {
+    pub(crate) fn admit(&mut self, new: &NewContent) -> Result<Extent, RuleError> {
         self.admit_copies(new.blob_id, new.size, new.sha256, &new.receipts)
     }
 
@@ -27,12 +27,12 @@ impl Change<'_> {
         size: u64,
         sha256: Sha256,
         receipts: &[Receipt],
-    ) -> Result<Extent, Stop> {
+    ) -> Result<Extent, RuleError> {
         let stale = RejectionKind::StaleReceipt;
         let mut replicas = Vec::with_capacity(receipts.len());
         let mut holders = Vec::with_capacity(receipts.len());
         for receipt in receipts {
-            let (replica, holder) = self.judge_at(blob_id, receipt)?;
+            let (replica, holder) = self.validate_receipt_with_server(blob_id, receipt)?;
             let id = receipt.server_id;
             // The write was placed before the drain, and the operator may already have been told to stop the server.
             if holder.is_drained() && tables::schema(self.store)? >= Some(Schema::SECOND) {
@@ -55,7 +55,7 @@ impl Change<'_> {
             ));
         }
         for surplus in replicas.split_off(replicas.len().min(self.wanted_copies())) {
-            self.list_garbage(surplus.server_id, blob_id, surplus.copy_id)?;
+            self.add_garbage(surplus.server_id, blob_id, surplus.copy_id)?;
         }
         holders.truncate(replicas.len());
         let required = required_machines(self.store, &self.policy)?;
@@ -77,12 +77,12 @@ impl Change<'_> {
     }
 
     /// Returns the replica that a receipt describes, if the receipt is still valid.
-    pub(crate) fn judge(&self, blob: BlobId, receipt: &Receipt) -> Result<Replica, Stop> {
-        Ok(self.judge_at(blob, receipt)?.0)
+    pub(crate) fn validate_receipt(&self, blob: BlobId, receipt: &Receipt) -> Result<Replica, RuleError> {
+        Ok(self.validate_receipt_with_server(blob, receipt)?.0)
     }
 
     /// Like `validate_receipt`, but also returns the replica's file server.
-    fn judge_at(&self, blob: BlobId, receipt: &Receipt) -> Result<(Replica, Server), Stop> {
+    fn validate_receipt_with_server(&self, blob: BlobId, receipt: &Receipt) -> Result<(Replica, Server), RuleError> {
         let stale = RejectionKind::StaleReceipt;
         let id = receipt.server_id;
         let Some(server) = tables::server(self.store, id)?.filter(|server| server.serves(receipt.epoch)) else {
@@ -110,14 +110,14 @@ impl Change<'_> {
     }
 
     /// Adds an extent's copies to the per-server index and counters, and queues its repair if one is pending.
-    pub(crate) fn enlist(&mut self, at: ExtentAt, extent: &Extent) -> Result<(), Fault> {
+    pub(crate) fn index_extent(&mut self, at: ExtentAt, extent: &Extent) -> Result<(), Fault> {
         for (position, replica) in extent.replicas.iter().enumerate() {
             let placement = Placement { at, copy_id: replica.copy_id };
             tables::put_placement(self.store, replica.server_id, extent.blob_id, &placement)?;
-            self.count(extent.blob_id, replica, position, extent.size, true)?;
+            self.count_copy(extent.blob_id, replica, position, extent.size, true)?;
         }
         if let Some(copies) = extent.owed {
-            let repair = Repair { reason: RepairReason::ShortWrite, since: self.now };
+            let repair = QueuedRepair { reason: RepairReason::ShortWrite, since: self.now };
             tables::put_repair(self.store, copies, at, &repair)?;
         }
         Ok(())
@@ -126,11 +126,11 @@ impl Change<'_> {
     /// Reverses `index_extent`. All copies become garbage, including those of older epochs, whose bytes may still be on
     /// disk.
     pub(crate) fn release(&mut self, at: ExtentAt, extent: &Extent) -> Result<(), Fault> {
-        self.release_of(at, extent, self.now)
+        self.release_since(at, extent, self.now)
     }
 
     /// Like `release`, for an extent that lost its last reference at `since`.
-    pub(crate) fn release_of(&mut self, at: ExtentAt, extent: &Extent, since: ClusterTime) -> Result<(), Fault> {
+    pub(crate) fn release_since(&mut self, at: ExtentAt, extent: &Extent, since: ClusterTime) -> Result<(), Fault> {
         let replaced = backup_retention::mark_of(self.store, at.content_id)?;
         for (position, replica) in extent.replicas.iter().enumerate() {
             let (server, blob, copy) = (replica.server_id, extent.blob_id, replica.copy_id);
@@ -140,9 +140,9 @@ impl Change<'_> {
                 server,
                 blob,
                 copy,
-                &Garbage { since, deleted_at: None, orphan_bytes: None, replaced, needs_confirmation: false },
+                &GarbageRow { since, deleted_at: None, orphan_bytes: None, replaced, needs_confirmation: false },
             )?;
-            self.count(extent.blob_id, replica, position, extent.size, false)?;
+            self.count_copy(extent.blob_id, replica, position, extent.size, false)?;
         }
         if extent.lost {
             tables::delete_lost_blob(self.store, extent.blob_id)?;
@@ -153,8 +153,8 @@ impl Change<'_> {
         }
     }
 
-    pub(crate) fn list_garbage(&mut self, server: ServerId, blob: BlobId, copy: CopyId) -> Result<(), Fault> {
-        let row = Garbage {
+    pub(crate) fn add_garbage(&mut self, server: ServerId, blob: BlobId, copy: CopyId) -> Result<(), Fault> {
+        let row = GarbageRow {
             since: self.now,
             deleted_at: None,
             orphan_bytes: None,
@@ -166,8 +166,9 @@ impl Change<'_> {
 
     /// Adds a copy to its server's counters, or subtracts it. See `rows::Server` for their meaning.
     ///
-    /// Counters are derived from other rows, so an inconsistent counter triggers a `Recount` instead of a fault.
-    pub(crate) fn count(
+    /// Counters are derived from other rows, so an inconsistent counter triggers a `RecountProgress` instead of a
+    /// fault.
+    pub(crate) fn count_copy(
         &mut self,
         blob: BlobId,
         replica: &Replica,
@@ -183,15 +184,15 @@ impl Change<'_> {
         match &mut server.recount {
             Some(recount) if recount.through.is_some_and(|through| blob <= through) => {
                 if !recount.tally.step(stale, position, size, add) {
-                    *recount = Recount::default();
+                    *recount = RecountProgress::default();
                 }
             }
             Some(_) => {}
             None if exact => {}
-            None => server.recount = Some(Recount::default()),
+            None => server.recount = Some(RecountProgress::default()),
         }
         if let Some(doubt) = &mut server.doubt {
-            let step = |confirmed: &mut Tally| confirmed.step(replica.epoch < doubt.from, position, size, add);
+            let step = |confirmed: &mut ReplicaTally| confirmed.step(replica.epoch < doubt.from, position, size, add);
             let exact = doubt.tally.as_mut().is_some_and(step);
             doubt.tally = doubt.tally.filter(|_| exact && server.recount.is_none());
         }
@@ -199,12 +200,12 @@ impl Change<'_> {
     }
 
     /// The number of replicas that count towards redundancy.
-    pub(crate) fn counted(&self, replicas: &[Replica]) -> Result<usize, Fault> {
-        let mut counted = 0;
+    pub(crate) fn valid_copies(&self, replicas: &[Replica]) -> Result<usize, Fault> {
+        let mut valid_copies = 0;
         for replica in replicas {
             let counts = tables::server(self.store, replica.server_id)?.is_some_and(|server| server.counts(replica));
-            counted += usize::from(counts);
+            valid_copies += usize::from(counts);
         }
-        Ok(counted)
+        Ok(valid_copies)
     }
 }

@@ -2,17 +2,17 @@
 //! otherwise the entry moves under `REAP_PARENT`, and `Reap` removes it in batches. A versioned bucket gets delete
 //! markers instead: see `markers`.
 
-use super::{Change, MAX_VERSIONS_AT_ONCE};
+use super::{MAX_VERSIONS_AT_ONCE, StateChange};
 use crate::rows::{Entry, NO_PARENT};
-use crate::rules::Reached;
-use crate::stop::{Stop, require};
-use crate::terms::{LockProof, Precondition, Replace};
+use crate::rule_error::{RuleError, require};
+use crate::rules::ResolvedEntry;
+use crate::terms::{LockProof, Precondition, ReplaceConditions};
 use crate::{Fault, RejectionKind, Schema, UserId, rules, tables};
 
 /// An entry with more grants than this is removed in several steps.
 const MAX_GRANTS_AT_ONCE: usize = 100;
 
-pub(crate) struct Deletion<'a> {
+pub(crate) struct DeleteOptions<'a> {
     /// Also deletes a directory's contents.
     pub recursive: bool,
     /// Bypasses the trash.
@@ -22,59 +22,64 @@ pub(crate) struct Deletion<'a> {
     pub break_locks: bool,
 }
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Returns false if this was one step of a delete in a versioned bucket, which must be repeated.
-    pub(crate) fn delete(&mut self, user: UserId, reached: Reached, how: &Deletion<'_>) -> Result<bool, Stop> {
-        let entry = &reached.entry;
+    pub(crate) fn delete(
+        &mut self,
+        user: UserId,
+        resolved: ResolvedEntry,
+        options: &DeleteOptions<'_>,
+    ) -> Result<bool, RuleError> {
+        let entry = &resolved.entry;
         require(entry.parent != NO_PARENT, RejectionKind::InvalidRequest, "the root directory cannot be deleted")?;
-        rules::denied_operations::check_removal(self.store, user, &reached, false)?;
+        rules::denied_operations::check_removal(self.store, user, &resolved, false)?;
         require(
-            reached.may_take_out(),
+            resolved.may_remove(),
             RejectionKind::Forbidden,
             "deleting this requires write access to its parent directory: ask the owner",
         )?;
         require(
-            reached.is_own || tables::grantees(self.store, entry.file_id, 1)?.is_empty(),
+            resolved.is_own || tables::grantees(self.store, entry.file_id, 1)?.is_empty(),
             RejectionKind::Forbidden,
             "only the owner can delete a shared file or directory: ask the owner",
         )?;
-        let history = rules::history(self.store, reached.directories())?;
+        let history = rules::history(self.store, resolved.directories())?;
         let is_bucket = history.is_some_and(|history| history.bucket == entry.file_id);
         // Deleted names keep only the bucket itself from being empty. Other directories become deleted names in turn.
-        let with_history = is_bucket || (how.permanently && how.recursive);
-        let filled = entry.is_directory()
+        let with_history = is_bucket || (options.permanently && options.recursive);
+        let has_children = entry.is_directory()
             && (tables::has_children(self.store, entry.file_id)?
                 || with_history && tables::has_deleted_children(self.store, entry.file_id)?);
         require(
-            how.recursive || !filled,
+            options.recursive || !has_children,
             RejectionKind::NotEmpty,
             "the directory is not empty: delete its contents first, or delete it recursively",
         )?;
         require(
-            reached.is_own || !filled,
+            resolved.is_own || !has_children,
             RejectionKind::Forbidden,
             "only the owner can delete a directory recursively: ask the owner, or delete the entries one by one",
         )?;
-        if filled {
-            rules::denied_operations::check_removal(self.store, user, &reached, true)?;
+        if has_children {
+            rules::denied_operations::check_removal(self.store, user, &resolved, true)?;
         }
-        rules::check_handed_over(self.store, &reached)?;
-        let locks = if history.is_some() { rules::standing_locks(self.store, entry)? } else { Vec::new() };
-        self.pass_locks(user, &reached, how.lock, how.break_locks)?;
-        rules::check_precondition(entry, how.precondition)?;
+        rules::check_not_in_handover(self.store, &resolved)?;
+        let locks = if history.is_some() { rules::active_locks(self.store, entry)? } else { Vec::new() };
+        self.check_and_end_locks(user, &resolved, options.lock, options.break_locks)?;
+        rules::check_precondition(entry, options.precondition)?;
 
         // An empty directory has nothing to restore.
-        let has_data = filled || !entry.is_directory();
+        let has_data = has_children || !entry.is_directory();
         if let Some(history) = &history {
-            self.check_not_in_handover(&reached.above)?;
-            if !(is_bucket || how.permanently && has_data) {
+            self.check_not_in_handover(&resolved.ancestors)?;
+            if !(is_bucket || options.permanently && has_data) {
                 let id = entry.file_id;
-                let complete = self.mark_deleted(user, reached.entry, history)?;
+                let complete = self.mark_deleted(user, resolved.entry, history)?;
                 // The entry's own locks last until the final step, because every step presents their token.
                 for lock in locks.iter().filter(|_| !complete) {
                     tables::put_lock(self.store, id, lock)?;
                 }
-                self.prune(&reached.above)?;
+                self.prune(&resolved.ancestors)?;
                 return Ok(complete);
             }
             if has_data {
@@ -82,27 +87,27 @@ impl Change<'_> {
                 require(history.object_lock.is_none(), RejectionKind::Forbidden, detail)?;
             }
             // Also for an empty bucket: deleting it and creating it again would turn versioning off.
-            rules::check_may_purge(self.store, reached.is_own)?;
-        } else if filled && rules::check_manage(self.store).is_err() && self.contains_history(entry)? {
-            rules::check_may_purge(self.store, reached.is_own)?;
+            rules::check_may_purge(self.store, resolved.is_own)?;
+        } else if has_children && rules::check_manage(self.store).is_err() && self.contains_history(entry)? {
+            rules::check_may_purge(self.store, resolved.is_own)?;
         }
-        let mut trash_ms = self.retained(&reached)?.trash_ms;
+        let mut trash_ms = self.retention(&resolved)?.trash_ms;
         // A versioned bucket relies on delete markers instead of its own trash, but the bucket itself gets no marker.
-        if filled
+        if has_children
             && trash_ms < self.policy.trash_ms
             && tables::schema(self.store)? >= Some(Schema::THIRD)
             && (is_bucket || self.contains_history(entry)?)
         {
             trash_ms = self.policy.trash_ms;
         }
-        if !how.permanently && trash_ms > 0 && has_data {
-            self.bin(reached.entry, reached.path, user, trash_ms)?;
-        } else if filled {
-            self.doom(reached.entry)?;
+        if !options.permanently && trash_ms > 0 && has_data {
+            self.move_to_trash(resolved.entry, resolved.path, user, trash_ms)?;
+        } else if has_children {
+            self.queue_for_reaping(resolved.entry)?;
         } else {
-            self.discard(reached.entry)?;
+            self.discard(resolved.entry)?;
         }
-        self.prune(&reached.above)?;
+        self.prune(&resolved.ancestors)?;
         Ok(true)
     }
 
@@ -124,28 +129,28 @@ impl Change<'_> {
     pub(super) fn discard(&mut self, entry: Entry) -> Result<(), Fault> {
         let grants = tables::grantees(self.store, entry.file_id, MAX_GRANTS_AT_ONCE + 1)?.len();
         if grants > MAX_GRANTS_AT_ONCE || entry.file().is_some_and(|file| file.kept > MAX_VERSIONS_AT_ONCE as u64) {
-            return self.doom(entry);
+            return self.queue_for_reaping(entry);
         }
         self.remove_entry(&entry, MAX_GRANTS_AT_ONCE).map(drop)
     }
 
     /// Recursively deletes the entry that `source` is about to replace.
-    pub(crate) fn make_way(
+    pub(crate) fn delete_destination(
         &mut self,
         user: UserId,
-        there: Reached,
-        source: &Reached,
-        replace: &Replace,
-    ) -> Result<(), Stop> {
-        let id = there.entry.file_id;
-        let apart = id != source.entry.file_id && !source.above.contains(&id);
+        destination: ResolvedEntry,
+        source: &ResolvedEntry,
+        replace: &ReplaceConditions,
+    ) -> Result<(), RuleError> {
+        let id = destination.entry.file_id;
+        let is_disjoint = id != source.entry.file_id && !source.ancestors.contains(&id);
         let detail = "the source is the destination or is inside it: choose another path";
-        require(apart, RejectionKind::InvalidRequest, detail)?;
+        require(is_disjoint, RejectionKind::InvalidRequest, detail)?;
         self.replaced = true;
-        let Replace { precondition, lock } = replace;
+        let ReplaceConditions { precondition, lock } = replace;
         let (precondition, lock) = (precondition.as_ref(), lock.as_ref());
-        let how = Deletion { recursive: true, permanently: false, precondition, lock, break_locks: false };
+        let options = DeleteOptions { recursive: true, permanently: false, precondition, lock, break_locks: false };
         let detail = "the destination is too large to replace in a versioned bucket: delete it first";
-        require(self.delete(user, there, &how)?, RejectionKind::NotEmpty, detail)
+        require(self.delete(user, destination, &options)?, RejectionKind::NotEmpty, detail)
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::Change;
-use crate::rows::{Delivery, FEED_MS, Feed, NotificationRule, Notifications};
-use crate::stop::{Stop, require};
-use crate::tables::{self, Counter, Ending, MAX_NOTIFYING_BUCKETS, keys};
+use super::StateChange;
+use crate::rows::{DeliveryCursor, FEED_MS, Feed, NotificationRule, Notifications};
+use crate::rule_error::{RuleError, require};
+use crate::tables::{self, ExpiryTarget, IdCounter, MAX_NOTIFYING_BUCKETS, keys};
 use crate::{Fault, FileId, RejectionKind, Table, UserId};
 
 /// Events of an ended feed that one expiry removes.
@@ -14,39 +14,39 @@ const MAX_NOTIFYING_BUCKETS_OF_USER: usize = 100;
 const MAX_RULES: usize = 32;
 const MAX_RULE_BYTES: usize = 16 << 10;
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Records the changes of a tree for the next [`FEED_MS`].
-    pub(crate) fn subscribe(&mut self, owner: UserId) -> Result<Feed, Stop> {
-        let known = tables::feed(self.store, owner)?;
-        match known {
-            Some(feed) => tables::delete_expiry(self.store, feed.expires_at, &Ending::Feed(owner))?,
+    pub(crate) fn subscribe(&mut self, owner: UserId) -> Result<Feed, RuleError> {
+        let existing = tables::feed(self.store, owner)?;
+        match existing {
+            Some(feed) => tables::delete_expiry(self.store, feed.expires_at, &ExpiryTarget::Feed(owner))?,
             None => tables::add_to_feeds(self.store, 1)?,
         }
-        let mut feed = known.unwrap_or_default();
+        let mut feed = existing.unwrap_or_default();
         if feed.epoch == 0 {
-            feed.epoch = Counter::File.take(self.store)?;
+            feed.epoch = IdCounter::File.take(self.store)?;
         }
-        self.keep_feed(owner, feed, FEED_MS)?;
+        self.renew_feed(owner, feed, FEED_MS)?;
         Ok(feed)
     }
 
-    fn keep_feed(&mut self, owner: UserId, feed: Feed, ms: u64) -> Result<(), Fault> {
+    fn renew_feed(&mut self, owner: UserId, feed: Feed, ms: u64) -> Result<(), Fault> {
         let expires_at = self.now.plus_ms(ms);
         tables::put_feed(self.store, owner, &Feed { expires_at, ..feed })?;
-        tables::put_expiry(self.store, expires_at, &Ending::Feed(owner))
+        tables::put_expiry(self.store, expires_at, &ExpiryTarget::Feed(owner))
     }
 
     /// The feed's timer has fired. Its events are removed in steps, each of which sets the timer for the next.
     pub(crate) fn expire_feed(&mut self, owner: UserId) -> Result<(), Fault> {
         let Some(mut feed) = tables::feed(self.store, owner)? else { return Ok(()) };
         if tables::count_notifying(self.store, owner, 1)? > 0 {
-            return self.keep_feed(owner, feed, FEED_MS);
+            return self.renew_feed(owner, feed, FEED_MS);
         }
         for _ in (feed.first..feed.next).take(EVENTS_REMOVED_AT_ONCE) {
             tables::pop_event(self.store, owner, &mut feed)?;
         }
         if feed.first < feed.next {
-            return self.keep_feed(owner, Feed { epoch: 0, ..feed }, 100);
+            return self.renew_feed(owner, Feed { epoch: 0, ..feed }, 100);
         }
         self.store.delete(Table::Feeds, &keys::user(owner))?;
         tables::add_to_feeds(self.store, -1)
@@ -58,7 +58,7 @@ impl Change<'_> {
         owner: UserId,
         bucket: FileId,
         rules: &[NotificationRule],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         let texts = rules
             .iter()
             .flat_map(|it| [&it.id, &it.target, &it.arn, &it.prefix, &it.suffix].into_iter().chain(&it.events));
@@ -68,8 +68,8 @@ impl Change<'_> {
             RejectionKind::InvalidRequest,
             "a bucket can have at most 32 notification rules of 16 KiB in all",
         )?;
-        let known = tables::notifications(self.store, owner, bucket)?;
-        if known.rules.is_empty() && !rules.is_empty() {
+        let existing = tables::notifications(self.store, owner, bucket)?;
+        if existing.rules.is_empty() && !rules.is_empty() {
             let own = tables::count_notifying(self.store, owner, MAX_NOTIFYING_BUCKETS_OF_USER)?;
             let all = self.store.scan(Table::Notifications, &[], None, MAX_NOTIFYING_BUCKETS)?.len();
             let detail =
@@ -83,8 +83,8 @@ impl Change<'_> {
         let next = if rules.is_empty() { 0 } else { self.subscribe(owner)?.next };
         let targets: BTreeSet<&String> = rules.iter().map(|rule| &rule.target).collect();
         let delivery = |target: &String| {
-            let kept = known.deliveries.iter().find(|delivery| delivery.target == *target);
-            Delivery { target: target.clone(), next: kept.map_or(next, |kept| kept.next) }
+            let previous = existing.deliveries.iter().find(|delivery| delivery.target == *target);
+            DeliveryCursor { target: target.clone(), next: previous.map_or(next, |previous| previous.next) }
         };
         let row = Notifications { rules: rules.to_vec(), deliveries: targets.into_iter().map(delivery).collect() };
         Ok(tables::put_notifications(self.store, owner, bucket, &row)?)

@@ -1,15 +1,15 @@
 //! Group membership, which is stored both per group and per user.
 
-use super::Change;
+use super::StateChange;
 use crate::rows::{Group, GroupMember};
-use crate::rules::HeardGroups;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
+use crate::rules::GroupClaimChanges;
 use crate::{Fault, FileId, GroupId, RejectionKind, UserId, rules, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Adds a user to a group, or changes whether the user manages it. Call `revoke_locks_of` first.
-    pub(crate) fn set_member(&mut self, id: GroupId, group: &mut Group, member: GroupMember) -> Result<(), Stop> {
-        match group.place_of(member.user) {
+    pub(crate) fn set_member(&mut self, id: GroupId, group: &mut Group, member: GroupMember) -> Result<(), RuleError> {
+        match group.position_of(member.user) {
             Ok(at) => group.members[at] = member,
             Err(at) => {
                 require(
@@ -17,7 +17,7 @@ impl Change<'_> {
                     RejectionKind::TooManyRequests,
                     "the group already has the maximum of 500 members: create a second group, and share with both",
                 )?;
-                self.note_group(id, member.user)?;
+                self.add_user_group(id, member.user)?;
                 group.members.insert(at, member);
             }
         }
@@ -25,7 +25,7 @@ impl Change<'_> {
     }
 
     /// Writes the user's side of a membership.
-    pub(crate) fn note_group(&mut self, id: GroupId, user: UserId) -> Result<(), Stop> {
+    pub(crate) fn add_user_group(&mut self, id: GroupId, user: UserId) -> Result<(), RuleError> {
         let mut groups = tables::groups_of(self.store, user)?;
         let Err(at) = groups.binary_search(&id) else { return Ok(()) };
         require(
@@ -39,10 +39,10 @@ impl Change<'_> {
 
     /// Removes a user from a group. Returns whether the user was a member.
     pub(crate) fn drop_member(&mut self, id: GroupId, group: &mut Group, user: UserId) -> Result<bool, Fault> {
-        let Ok(at) = group.place_of(user) else { return Ok(false) };
+        let Ok(at) = group.position_of(user) else { return Ok(false) };
         group.members.remove(at);
         tables::put_group(self.store, id, group)?;
-        self.forget_group(id, user)?;
+        self.remove_user_group(id, user)?;
         Ok(true)
     }
 
@@ -56,17 +56,18 @@ impl Change<'_> {
     }
 
     /// Adds and removes memberships so that those granted by the identity provider match its current claims.
-    pub(crate) fn heed_groups(&mut self, user: UserId, heard: &HeardGroups) -> Result<(), Stop> {
-        // Before the groups are left, so that a lock survives a change from one group to another with the same permission.
-        if !heard.joins.is_empty() {
+    pub(crate) fn sync_provider_groups(&mut self, user: UserId, changes: &GroupClaimChanges) -> Result<(), RuleError> {
+        // Before the groups are left, so that a lock survives a change from one group to another with the same
+        // permission.
+        if !changes.joins.is_empty() {
             self.revoke_locks_of(user)?;
         }
-        for id in &heard.leaves {
+        for id in &changes.leaves {
             if let Some(mut group) = tables::group(self.store, *id)? {
                 self.drop_member(*id, &mut group, user)?;
             }
         }
-        for id in &heard.joins {
+        for id in &changes.joins {
             if let Some(mut group) = tables::group(self.store, *id)? {
                 self.set_member(*id, &mut group, GroupMember { user, manager: false, by_issuer: true })?;
             }
@@ -75,7 +76,7 @@ impl Change<'_> {
     }
 
     /// Removes a group with its grants and memberships.
-    pub(crate) fn remove_group(&mut self, id: GroupId, group: &Group) -> Result<(), Stop> {
+    pub(crate) fn remove_group(&mut self, id: GroupId, group: &Group) -> Result<(), RuleError> {
         let grants = tables::grants_of(self.store, id.grantee(), FileId(0), rules::MAX_GROUP_GRANTS + 1)?;
         // Only a restored backup can exceed the limit.
         require(
@@ -87,12 +88,12 @@ impl Change<'_> {
             tables::delete_grant(self.store, grant.user, grant.file_id)?;
         }
         for member in &group.members {
-            self.forget_group(id, member.user)?;
+            self.remove_user_group(id, member.user)?;
         }
         Ok(tables::delete_group(self.store, id, group)?)
     }
 
-    fn forget_group(&mut self, id: GroupId, user: UserId) -> Result<(), Fault> {
+    fn remove_user_group(&mut self, id: GroupId, user: UserId) -> Result<(), Fault> {
         let mut groups = tables::groups_of(self.store, user)?;
         groups.retain(|other| *other != id);
         tables::note_access_loss(self.store, user)?;

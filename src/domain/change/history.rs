@@ -1,24 +1,29 @@
 //! The versions of a file in a versioned bucket: adding one, and destroying one.
 
-use super::Change;
-use crate::attributes::Attributes;
+use super::StateChange;
+use crate::attributes::VersionAttributes;
 use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, Versioning};
-use crate::rules::{self, Clocks, History};
-use crate::stop::{Stop, astray, reject, require};
+use crate::rule_error::{RuleError, inconsistent, reject, require};
+use crate::rules::{self, ClockReadings, VersionedBucket};
 use crate::{FileId, RejectionKind, UserId, Version, iam, id_floor, tables};
 
 /// Older versions of one file. Delete markers and empty versions count against no quota, so they need their own limit.
 const MAX_VERSIONS: u64 = 1_000_000;
 
-impl Change<'_> {
-    pub(crate) const fn clocks(&self) -> Clocks {
-        Clocks { now: self.now, wall: self.wall }
+impl StateChange<'_> {
+    pub(crate) const fn clocks(&self) -> ClockReadings {
+        ClockReadings { now: self.now, wall: self.wall }
     }
 
-    /// Completes a new version with the fields that the state machine decides: its author, the kind of its id and its object lock.
-    pub(super) fn stamp(&self, mut version: FileVersion, history: Option<&History>) -> Result<FileVersion, Stop> {
+    /// Completes a new version with the fields that the state machine decides: its author, the kind of its id and its
+    /// object lock.
+    pub(super) fn stamp(
+        &self,
+        mut version: FileVersion,
+        history: Option<&VersionedBucket>,
+    ) -> Result<FileVersion, RuleError> {
         version.made_by = rules::author(self.store, version.made_by);
-        if version.attributes.as_deref().is_some_and(Attributes::has_object_lock) {
+        if version.attributes.as_deref().is_some_and(VersionAttributes::has_object_lock) {
             rules::check_lock_enabled(history)?;
         }
         let has_id = match version.imported() {
@@ -43,16 +48,16 @@ impl Change<'_> {
     /// name if the ACL admits others. `ancestors` lists the object's directories from the root.
     pub(crate) fn admit_acl(
         &mut self,
-        attributes: &mut Option<Box<Attributes>>,
-        mut above: impl Iterator<Item = FileId>,
-    ) -> Result<(), Stop> {
-        let Some(Attributes { acl: Some(acl), acl_bucket, .. }) = attributes.as_deref_mut() else {
+        attributes: &mut Option<Box<VersionAttributes>>,
+        mut ancestors: impl Iterator<Item = FileId>,
+    ) -> Result<(), RuleError> {
+        let Some(VersionAttributes { acl: Some(acl), acl_bucket, .. }) = attributes.as_deref_mut() else {
             attributes.iter_mut().for_each(|attributes| attributes.acl_bucket = None);
-            attributes.take_if(|attributes| **attributes == Attributes::default());
+            attributes.take_if(|attributes| **attributes == VersionAttributes::default());
             return Ok(());
         };
         let outside = || reject(RejectionKind::InvalidRequest, "only an object in an existing bucket can have an ACL");
-        let bucket = tables::known_entry(self.store, above.nth(1).ok_or_else(outside)?)?;
+        let bucket = tables::require_entry(self.store, ancestors.nth(1).ok_or_else(outside)?)?;
         *acl_bucket = Some(bucket.file_id);
         let row = tables::bucket(self.store, bucket.file_id)?;
         let block = rules::public_access_block(self.store, row.as_ref())?;
@@ -63,14 +68,14 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Makes `next` the current version and keeps the previous one indefinitely. While versioning is suspended, `next` replaces the
-    /// null version. The caller charges the new bytes and writes the entry's row.
+    /// Makes `next` the current version and keeps the previous one indefinitely. While versioning is suspended, `next`
+    /// replaces the null version. The caller charges the new bytes and writes the entry's row.
     pub(super) fn push_version(
         &mut self,
         entry: &mut Entry,
-        history: &History,
+        history: &VersionedBucket,
         next: impl FnOnce(Version) -> FileVersion,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         let (id, owner) = (entry.file_id, entry.owner);
         let made_at = entry.modified_at;
         let file = file_of(entry)?;
@@ -100,10 +105,10 @@ impl Change<'_> {
         mut entry: Entry,
         version: Version,
         bypass_governance: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         let (id, owner) = (entry.file_id, entry.owner);
-        let above = rules::ancestors(self.store, &entry)?;
-        self.check_not_in_handover(&above)?;
+        let ancestors = rules::ancestors(self.store, &entry)?;
+        self.check_not_in_handover(&ancestors)?;
         let file = file_of(&mut entry)?;
         if version != file.current.version {
             self.destroy_old_version(id, owner, file, version, bypass_governance)?;
@@ -115,7 +120,7 @@ impl Change<'_> {
             // The reaper may finish the removal, and knows nothing of the bypass.
             file.current.edit(|attributes| (attributes.retain_until, attributes.legal_hold) = (None, None));
             self.discard(entry)?;
-            return Ok(self.prune(&above)?);
+            return Ok(self.prune(&ancestors)?);
         };
         self.release_version(id, owner, &file.current, bypass_governance)?;
         // The release has charged the older version in full.
@@ -132,9 +137,9 @@ impl Change<'_> {
             (false, true) => {
                 self.end_all_grants(id)?;
                 self.hide(&mut entry)?;
-                Ok(self.prune(&above)?)
+                Ok(self.prune(&ancestors)?)
             }
-            (true, false) => self.undelete(&mut entry, &above),
+            (true, false) => self.undelete(&mut entry, &ancestors),
             _ => Ok(tables::put_entry(self.store, &entry)?),
         }
     }
@@ -146,15 +151,15 @@ impl Change<'_> {
         file: &mut File,
         version: Version,
         bypass_governance: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         let Some(old) = tables::version(self.store, id, version)? else { return Ok(()) };
         self.drop_version(id, owner, file, &old, bypass_governance)
     }
 }
 
-fn file_of(entry: &mut Entry) -> Result<&mut File, Stop> {
+fn file_of(entry: &mut Entry) -> Result<&mut File, RuleError> {
     match &mut entry.kind {
         EntryKind::File(file) => Ok(file),
-        EntryKind::Directory(_) => Err(astray(format!("entry {} is not a file", entry.file_id))),
+        EntryKind::Directory(_) => Err(inconsistent(format!("entry {} is not a file", entry.file_id))),
     }
 }

@@ -1,15 +1,20 @@
 //! Changes of POSIX attributes.
 
-use super::Change;
-use crate::posix::{Nanos, Posix, PosixChange};
+use super::StateChange;
+use crate::posix::{PosixAttributes, PosixChange, UnixNanos};
 use crate::rows::Entry;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{Fault, FileId, RejectionKind, Version, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Stores `base` with `set` applied as the attributes of the entry's current version, and writes the entry's row.
-    pub(crate) fn set_posix(&mut self, entry: &mut Entry, base: Posix, set: &PosixChange) -> Result<(), Stop> {
-        entry.posix = Some(Box::new(Posix {
+    pub(crate) fn set_posix(
+        &mut self,
+        entry: &mut Entry,
+        base: PosixAttributes,
+        set: &PosixChange,
+    ) -> Result<(), RuleError> {
+        entry.posix = Some(Box::new(PosixAttributes {
             mode: set.mode.or(base.mode),
             uid: set.uid.or(base.uid),
             gid: set.gid.or(base.gid),
@@ -25,8 +30,8 @@ impl Change<'_> {
     }
 
     /// Notes that a mount changes the names in a directory. The directory stays when it becomes empty.
-    pub(crate) fn touch_directory(&mut self, id: FileId, at: Option<Nanos>) -> Result<Entry, Stop> {
-        let mut directory = tables::known_entry(self.store, id)?;
+    pub(crate) fn touch_directory(&mut self, id: FileId, at: Option<UnixNanos>) -> Result<Entry, RuleError> {
+        let mut directory = tables::require_entry(self.store, id)?;
         let (base, now) = (directory.posix(), Some(at.unwrap_or_else(|| self.wall.into())));
         self.set_posix(&mut directory, base, &PosixChange { mtime: now, ctime: now, ..PosixChange::default() })?;
         Ok(directory)
@@ -41,7 +46,7 @@ impl Change<'_> {
         let stated = |entry: &Entry| entry.file()?.current.attributes.as_ref()?.mtime;
         let (source, own) = (from.posix(), to.posix());
         let mtime = if stated(from) == stated(to) { source.mtime } else { own.mtime };
-        to.posix = Some(Box::new(Posix { mtime, ctime: own.ctime, version: own.version, ..source }));
+        to.posix = Some(Box::new(PosixAttributes { mtime, ctime: own.ctime, version: own.version, ..source }));
         tables::put_entry(self.store, to)
     }
 }

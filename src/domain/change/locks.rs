@@ -1,9 +1,9 @@
 //! Acquires, enforces and ends locks. A lock is *void* if its holder has lost write permission.
 
-use super::Change;
+use super::StateChange;
 use crate::rows::{Entry, EntryKind, Lock};
-use crate::rules::{self, BulkAccess, InTheWay, Reached, Tokens};
-use crate::stop::{Stop, reject, require, settle};
+use crate::rule_error::{RuleError, reject, require, split_rejection};
+use crate::rules::{self, BulkAccess, ConflictingLocks, LockTokens, ResolvedEntry};
 use crate::terms::{LockProof, NewLock};
 use crate::{Depth, Fault, Fence, FileId, RejectionKind, UserId, tables};
 
@@ -12,24 +12,24 @@ const MAX_SHARED_LOCKS: usize = 16;
 /// Void locks that one command deletes: all that one user can hold. Each has up to five rows.
 const MAX_REVOKED_LOCKS: usize = rules::MAX_LOCKS;
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// The request's lock tokens, with the lock that the change requires, if any.
-    pub(crate) fn tokens<'a>(&'a self, relied: Option<&'a LockProof>) -> Tokens<'a> {
-        Tokens { relied, shown: &self.shown }
+    pub(crate) fn tokens<'a>(&'a self, required: Option<&'a LockProof>) -> LockTokens<'a> {
+        LockTokens { required, presented: &self.lock_tokens }
     }
 
     /// Merges this request's tokens with those presented at the start of its upload. If the request has tokens, earlier
     /// tokens of ended locks are dropped, so that a client can lock again.
-    pub(crate) fn shown_with(&self, user: UserId, before: &[LockProof]) -> Result<Vec<LockProof>, Stop> {
-        let mut earlier: Vec<_> = before.iter().filter(|proof| !self.shown.contains(proof)).copied().collect();
-        if !self.shown.is_empty() {
+    pub(crate) fn merge_lock_tokens(&self, user: UserId, before: &[LockProof]) -> Result<Vec<LockProof>, RuleError> {
+        let mut earlier: Vec<_> = before.iter().filter(|proof| !self.lock_tokens.contains(proof)).copied().collect();
+        if !self.lock_tokens.is_empty() {
             earlier = rules::held_tokens(self.store, user, &earlier)?;
         }
-        Ok([&self.shown[..], &earlier].concat())
+        Ok([&self.lock_tokens[..], &earlier].concat())
     }
 
     /// See [`rules::check_held`].
-    pub(crate) fn check_held(&self, user: UserId) -> Result<(), Stop> {
+    pub(crate) fn check_held(&self, user: UserId) -> Result<(), RuleError> {
         rules::check_held(self.store, user, self.tokens(None))
     }
 
@@ -38,9 +38,9 @@ impl Change<'_> {
         &mut self,
         user: UserId,
         entry: &mut Entry,
-        above: impl Iterator<Item = FileId>,
+        ancestors: impl Iterator<Item = FileId>,
         new: &NewLock,
-    ) -> Result<Lock, Stop> {
+    ) -> Result<Lock, RuleError> {
         self.end_void_lock(entry)?;
         let file_id = entry.file_id;
         let present = tables::locks(self.store, file_id)?;
@@ -59,7 +59,7 @@ impl Change<'_> {
             "this file or directory already has the maximum of 16 shared locks: try again when one is released",
         )?;
         require(
-            InTheWay::default().deep(self.store, above)?.admits(new),
+            ConflictingLocks::default().with_deep_locks(self.store, ancestors)?.admits(new),
             RejectionKind::Locked,
             "a parent directory is locked recursively: use that lock, or wait until it is released",
         )?;
@@ -73,17 +73,17 @@ impl Change<'_> {
             );
             return Err(reject(RejectionKind::Locked, detail));
         }
-        if settle(self.check_more_locks(user, depth.is_some()))?.is_err() {
+        if split_rejection(self.check_lock_limits(user, depth.is_some()))?.is_err() {
             // Void locks must not count: their holder cannot release them.
             self.revoke_locks_of(user)?;
-            self.check_more_locks(user, depth.is_some())?;
+            self.check_lock_limits(user, depth.is_some())?;
         }
         let fence = tables::take_fence(self.store)?;
         if let EntryKind::File(file) = &mut entry.kind {
             file.last_fence = fence;
             tables::put_entry(self.store, entry)?;
         }
-        self.keep(entry)?;
+        self.make_explicit(entry)?;
         let lock = Lock {
             owner: user,
             mac_hash: new.mac_hash,
@@ -102,7 +102,7 @@ impl Change<'_> {
         Ok(lock)
     }
 
-    fn check_more_locks(&self, user: UserId, directory: bool) -> Result<(), Stop> {
+    fn check_lock_limits(&self, user: UserId, directory: bool) -> Result<(), RuleError> {
         let held = tables::locks_of(self.store, user, Fence(0), rules::MAX_LOCKS)?;
         require(
             held.len() < rules::MAX_LOCKS,
@@ -126,24 +126,25 @@ impl Change<'_> {
     /// Rejects a move or removal that conflicts with a lock on or below the entry, unless the tree's owner breaks the
     /// locks. On success the locks end. When locks are broken, the subtree is not searched, so locks below a directory
     /// stay with their files.
-    pub(crate) fn pass_locks(
+    pub(crate) fn check_and_end_locks(
         &mut self,
         user: UserId,
-        reached: &Reached,
-        relied: Option<&LockProof>,
+        resolved: &ResolvedEntry,
+        required: Option<&LockProof>,
         break_locks: bool,
-    ) -> Result<(), Stop> {
-        let entry = &reached.entry;
+    ) -> Result<(), RuleError> {
+        let entry = &resolved.entry;
         require(
-            !break_locks || reached.is_owner(),
+            !break_locks || resolved.is_owner(),
             RejectionKind::Forbidden,
             "only the owner can break locks: ask the owner, or wait until they are released",
         )?;
-        if break_locks && relied.is_none() {
+        if break_locks && required.is_none() {
             return Ok(self.end_lock(entry)?);
         }
-        let in_the_way = InTheWay::of(self.store, reached)?.names(self.store, reached.above.iter().copied())?;
-        in_the_way.pass(self.store, user, self.tokens(relied))?;
+        let conflicts = ConflictingLocks::of(self.store, resolved)?
+            .with_parent_locks(self.store, resolved.ancestors.iter().copied())?;
+        conflicts.check(self.store, user, self.tokens(required))?;
         if entry.is_directory() {
             for (id, path, lock) in rules::locks_below(self.store, entry)? {
                 if lock.owner != user {
@@ -161,19 +162,19 @@ impl Change<'_> {
 
     /// Ends an entry's void locks, so that they are not revived when the permission returns.
     pub(crate) fn end_void_lock(&mut self, entry: &Entry) -> Result<(), Fault> {
-        let standing = rules::standing_locks(self.store, entry)?;
-        if standing.first().is_some_and(|lock| !lock.shared) {
+        let valid = rules::active_locks(self.store, entry)?;
+        if valid.first().is_some_and(|lock| !lock.shared) {
             return Ok(());
         }
-        self.end_locks_except(entry, &standing)
+        self.end_locks_except(entry, &valid)
     }
 
     /// Deletes the void locks in a tree: those whose holders have lost write permission.
     ///
-    /// A loss of permission deletes nothing, because it must succeed however many locks there are. Instead, every change that can
-    /// give a permission calls this or [`Self::revoke_locks_of`] first. Otherwise it would revive a lock although the files may have
-    /// changed in between.
-    pub(crate) fn revoke_locks_in(&mut self, tree: UserId) -> Result<(), Stop> {
+    /// A loss of permission deletes nothing, because it must succeed however many locks there are. Instead, every
+    /// change that can give a permission calls this or [`Self::revoke_locks_of`] first. Otherwise it would revive a
+    /// lock although the files may have changed in between.
+    pub(crate) fn revoke_locks_in(&mut self, tree: UserId) -> Result<(), RuleError> {
         if !rules::has_strict_locks(self.store)? {
             return Ok(());
         }
@@ -186,7 +187,7 @@ impl Change<'_> {
     }
 
     /// Deletes the void locks of one user, in all trees.
-    pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Stop> {
+    pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), RuleError> {
         let held = tables::locks_of(self.store, user, Fence(0), MAX_REVOKED_LOCKS)?;
         if held.is_empty() || !rules::has_strict_locks(self.store)? {
             return Ok(());
@@ -210,12 +211,12 @@ impl Change<'_> {
         self.end_locks_except(entry, &[])
     }
 
-    fn end_locks_except(&mut self, entry: &Entry, kept: &[Lock]) -> Result<(), Fault> {
+    fn end_locks_except(&mut self, entry: &Entry, retained: &[Lock]) -> Result<(), Fault> {
         if !rules::may_be_locked(self.store, entry)? {
             return Ok(());
         }
         for lock in tables::locks(self.store, entry.file_id)? {
-            if !kept.contains(&lock) {
+            if !retained.contains(&lock) {
                 tables::delete_lock(self.store, entry.file_id, &lock)?;
             }
         }

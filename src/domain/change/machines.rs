@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Change;
+use super::StateChange;
 use crate::placement::machines;
 use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, Server, SweepKind};
@@ -15,7 +15,7 @@ use crate::{Fault, Schema, tables};
 /// Gives the name of a server's machine or zone.
 type FailureDomain = fn(&Server) -> &str;
 
-impl Change<'_> {
+impl StateChange<'_> {
     pub(super) fn knows_machines(&self) -> Result<bool, Fault> {
         Ok(tables::schema(self.store)? >= Some(Schema::SECOND))
     }
@@ -43,7 +43,8 @@ impl Change<'_> {
         Ok(tables::servers(self.store)?.iter().any(|server| server.is_eligible() && !used.contains(server.machine())))
     }
 
-    /// Starts a sweep if the change of `server` can affect the repair list. `before` are all servers before that change.
+    /// Starts a sweep if the change of `server` can affect the repair list. `before` are all servers before that
+    /// change.
     pub(super) fn review_machines(&mut self, before: &[Server], server: &Server) -> Result<(), Fault> {
         let after = tables::servers(self.store)?;
         if has_moved(before, server, Server::machine) {

@@ -1,12 +1,13 @@
 //! Delete markers, and the moves of entries into and out of `DeletedNames`.
 //!
-//! A file is there exactly while its current version is a delete marker. A directory is there while it holds nothing but deleted
-//! entries and does not exist in its own right. Listings of live names therefore never pass over deleted ones.
+//! A file is there exactly while its current version is a delete marker. A directory is there while it holds nothing
+//! but deleted entries and does not exist in its own right. Listings of live names therefore never pass over deleted
+//! ones.
 
-use super::Change;
+use super::StateChange;
 use crate::rows::{Entry, EntryKind, File, FileVersion};
-use crate::rules::{self, History, Spot};
-use crate::stop::{Stop, astray, require};
+use crate::rule_error::{RuleError, inconsistent, require};
+use crate::rules::{self, VacantPath, VersionedBucket};
 use crate::tables::{self, keys};
 use crate::{Fault, FileId, RejectionKind, UserId, Version};
 
@@ -22,21 +23,26 @@ const MAX_GRANTS: usize = 100;
 const PAGE: usize = 32;
 
 /// One bounded step of a delete.
-struct Step<'a> {
+struct MarkingStep<'a> {
     user: UserId,
-    history: &'a History,
+    history: &'a VersionedBucket,
     rows: usize,
     /// The path at which the step stopped, relative to its start and in reverse order.
     stopped_at: Vec<String>,
 }
 
-impl Change<'_> {
-    /// Deletes a live entry of a versioned bucket, and all that is below it, by adding delete markers. Returns false if entries or
-    /// grants are left for another step. The caller prunes the directories above.
-    pub(super) fn mark_deleted(&mut self, user: UserId, entry: Entry, history: &History) -> Result<bool, Stop> {
+impl StateChange<'_> {
+    /// Deletes a live entry of a versioned bucket, and all that is below it, by adding delete markers. Returns false if
+    /// entries or grants are left for another step. The caller prunes the directories above.
+    pub(super) fn mark_deleted(
+        &mut self,
+        user: UserId,
+        entry: Entry,
+        history: &VersionedBucket,
+    ) -> Result<bool, RuleError> {
         let (id, is_directory) = (entry.file_id, entry.is_directory());
         let resume = if is_directory { tables::marked_through(self.store, id)? } else { Vec::new() };
-        let mut step = Step { user, history, rows: 0, stopped_at: Vec::new() };
+        let mut step = MarkingStep { user, history, rows: 0, stopped_at: Vec::new() };
         let complete = self.mark_tree(entry, &resume, &mut step)?;
         if !resume.is_empty() || !step.stopped_at.is_empty() {
             step.stopped_at.reverse();
@@ -45,20 +51,25 @@ impl Change<'_> {
         Ok(complete)
     }
 
-    /// `resume` is where the previous step stopped. It is only a hint: a scan from the start would pass over the tombstones of all
-    /// names deleted so far.
-    fn mark_tree(&mut self, mut entry: Entry, resume: &[String], step: &mut Step<'_>) -> Result<bool, Stop> {
+    /// `resume` is where the previous step stopped. It is only a hint: a scan from the start would pass over the
+    /// tombstones of all names deleted so far.
+    fn mark_tree(
+        &mut self,
+        mut entry: Entry,
+        resume: &[String],
+        step: &mut MarkingStep<'_>,
+    ) -> Result<bool, RuleError> {
         let id = entry.file_id;
         rules::check_destroy_folder(&entry, self.clocks(), false)?;
         let mut from = resume.first().cloned().unwrap_or_default();
         while entry.is_directory() && tables::has_children(self.store, id)? {
             let page = tables::children(self.store, id, &keys::name(id, &from), PAGE)?;
             if page.is_empty() && std::mem::take(&mut from).is_empty() {
-                return Err(astray(format!("the children of directory {id} are counted but missing")));
+                return Err(inconsistent(format!("the children of directory {id} are counted but missing")));
             }
             for (name, child) in page {
                 let below = resume.split_first().filter(|(first, _)| **first == name).map_or(&[][..], |(_, rest)| rest);
-                if step.rows >= STEP_ROWS || !self.mark_tree(tables::known_entry(self.store, child)?, below, step)? {
+                if step.rows >= STEP_ROWS || !self.mark_tree(tables::require_entry(self.store, child)?, below, step)? {
                     step.stopped_at.push(name);
                     return Ok(false);
                 }
@@ -68,7 +79,7 @@ impl Change<'_> {
         let (grants, complete) = self.end_grants(id)?;
         step.rows += 2 * grants;
         if !complete {
-            self.keep(&mut entry)?;
+            self.make_explicit(&mut entry)?;
             return Ok(false);
         }
         if let Some(file) = entry.file() {
@@ -84,17 +95,27 @@ impl Change<'_> {
     }
 
     /// Adds a delete marker to a file that is deleted already.
-    pub(crate) fn mark_again(&mut self, user: UserId, mut entry: Entry, history: &History) -> Result<(), Stop> {
+    pub(crate) fn mark_again(
+        &mut self,
+        user: UserId,
+        mut entry: Entry,
+        history: &VersionedBucket,
+    ) -> Result<(), RuleError> {
         self.push_version(&mut entry, history, |version| FileVersion::delete_marker(version, user))?;
         Ok(tables::put_entry(self.store, &entry)?)
     }
 
     /// Creates a file whose only version is a delete marker, as S3 does for a key that never existed.
-    pub(crate) fn mark_absent(&mut self, user: UserId, spot: &Spot, history: &History) -> Result<(), Stop> {
-        self.check_not_in_handover(&spot.above)?;
-        self.use_room(spot.owner, 0, 1)?;
+    pub(crate) fn mark_absent(
+        &mut self,
+        user: UserId,
+        vacant: &VacantPath,
+        history: &VersionedBucket,
+    ) -> Result<(), RuleError> {
+        self.check_not_in_handover(&vacant.ancestors)?;
+        self.charge_quota(vacant.owner, 0, 1)?;
         let marker = self.stamp(FileVersion::delete_marker(Version(1), user), Some(history))?;
-        self.create_deleted(spot, EntryKind::File(Box::new(File::new(marker))))
+        self.create_deleted(vacant, EntryKind::File(Box::new(File::new(marker))))
     }
 
     /// Ends a directory that has no live children and no grants. It stays as a deleted name if it has deleted children.
@@ -119,7 +140,7 @@ impl Change<'_> {
     }
 
     /// Moves a deleted entry back under its live parent, and writes its row.
-    pub(super) fn revive(&mut self, entry: &mut Entry) -> Result<(), Stop> {
+    pub(super) fn revive(&mut self, entry: &mut Entry) -> Result<(), RuleError> {
         let taken = tables::child(self.store, entry.parent, &entry.name)?.is_some();
         let detail = "a file and a directory cannot have the same name: first delete the one that now has this name";
         require(!taken, RejectionKind::AlreadyExists, detail)?;
@@ -129,9 +150,9 @@ impl Change<'_> {
     }
 
     /// Revives a file and the deleted directories among `ancestors`, which are given nearest first.
-    pub(super) fn undelete(&mut self, entry: &mut Entry, above: &[FileId]) -> Result<(), Stop> {
-        for id in above.iter().rev() {
-            let mut directory = tables::known_entry(self.store, *id)?;
+    pub(super) fn undelete(&mut self, entry: &mut Entry, ancestors: &[FileId]) -> Result<(), RuleError> {
+        for id in ancestors.iter().rev() {
+            let mut directory = tables::require_entry(self.store, *id)?;
             if directory.deleted {
                 self.revive(&mut directory)?;
             }
@@ -141,15 +162,15 @@ impl Change<'_> {
 
     /// Refuses to move names between the tables while an account removal is walking one of `ancestors`, since the walk
     /// could miss them.
-    pub(super) fn check_not_in_handover(&self, above: &[FileId]) -> Result<(), Stop> {
+    pub(super) fn check_not_in_handover(&self, ancestors: &[FileId]) -> Result<(), RuleError> {
         let removals = tables::removals(self.store)?;
-        let walking = removals.iter().any(|(_, removal)| !removal.walked && above.contains(&removal.root));
+        let walking = removals.iter().any(|(_, removal)| !removal.walked && ancestors.contains(&removal.root));
         let detail = "this account is receiving the files of a removed account: try again in a few minutes";
         require(!walking, RejectionKind::Locked, detail)
     }
 
     /// Ends the grants of an entry for a change that cannot continue in a second step.
-    pub(super) fn end_all_grants(&mut self, id: FileId) -> Result<(), Stop> {
+    pub(super) fn end_all_grants(&mut self, id: FileId) -> Result<(), RuleError> {
         let detail = "this file is shared with more than 100 users or groups: remove some of the shares first";
         require(self.end_grants(id)?.1, RejectionKind::InvalidRequest, detail)
     }

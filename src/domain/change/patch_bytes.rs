@@ -1,11 +1,12 @@
 //! Limits the disk space that patched files keep beyond their owner's usage.
 //!
-//! One slice keeps its whole source, and an old version keeps the data that compaction has copied. Neither shows in the usage, so
-//! such contents are counted separately. The count does not follow a copy to another user, a handover or a restore.
+//! One slice keeps its whole source, and an old version keeps the data that compaction has copied. Neither shows in the
+//! usage, so such contents are counted separately. The count does not follow a copy to another user, a handover or a
+//! restore.
 
-use super::Change;
-use crate::rows::{Content, Counted, Slice};
-use crate::stop::{Stop, require};
+use super::StateChange;
+use crate::rows::{Content, PatchCharge, Slice};
+use crate::rule_error::{RuleError, require};
 use crate::{ContentId, Fault, RejectionKind, UserId, tables};
 
 /// Allows for a file that fills the quota, its compacted form, and the partly overwritten blobs between the two.
@@ -13,7 +14,7 @@ const QUOTA_FACTOR: u64 = 4;
 /// Replaced data counts until its tree has lingered, so even a small file that is written quickly needs much space.
 const ALLOWANCE: u64 = 64 << 30;
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Adds a reason to count a live content. The first one makes it count for `owner`.
     pub(crate) fn count_patch_bytes(
         &mut self,
@@ -24,11 +25,11 @@ impl Change<'_> {
         if let Some(counted) = &mut content.counted {
             counted.reasons = counted.reasons.saturating_add(1);
         } else {
-            let user = self.payer(owner)?;
+            let user = self.quota_owner(owner)?;
             let mut usage = tables::usage(self.store, user)?;
             usage.patch_bytes = usage.patch_bytes.saturating_add(content.size());
             tables::put_usage(self.store, user, &usage)?;
-            content.counted = Some(Counted { user, reasons: 1 });
+            content.counted = Some(PatchCharge { user, reasons: 1 });
         }
         tables::put_content(self.store, id, &content)
     }
@@ -46,20 +47,20 @@ impl Change<'_> {
             }
             tables::put_content(self.store, slice.content_id, &source)?;
         }
-        Ok(rows + self.drop_content(slice.content_id)?)
+        Ok(rows + self.drop_content_ref(slice.content_id)?)
     }
 
     /// Returns the rows written. The caller writes or deletes the content's row.
     pub(super) fn uncount_patch_bytes(&mut self, content: &mut Content) -> Result<usize, Fault> {
-        let Some(Counted { user, .. }) = content.counted.take() else { return Ok(0) };
+        let Some(PatchCharge { user, .. }) = content.counted.take() else { return Ok(0) };
         let mut usage = tables::usage(self.store, user)?;
         usage.patch_bytes = usage.patch_bytes.saturating_sub(content.size());
         tables::put_usage(self.store, user, &usage).map(|()| 1)
     }
 
     /// Refuses a patch above the limit, unless it empties the file. Even one without data can cause a compaction.
-    pub(crate) fn check_patch_bytes(&self, owner: UserId, new_size: u64) -> Result<(), Stop> {
-        let usage = tables::usage(self.store, self.payer(owner)?)?;
+    pub(crate) fn check_patch_bytes(&self, owner: UserId, new_size: u64) -> Result<(), RuleError> {
+        let usage = tables::usage(self.store, self.quota_owner(owner)?)?;
         let quota = usage.max_bytes.unwrap_or(self.policy.quota_bytes);
         let limit = quota.saturating_mul(QUOTA_FACTOR).saturating_add(ALLOWANCE);
         let detail = "the owner's patched files keep too much replaced data: delete their old versions, empty the trash and \

@@ -1,45 +1,45 @@
 //! Properties of entries. They are keyed by the entry's id, so they follow it through moves.
 
-use super::Change;
-use crate::rows::{Entry, Property, PropertySum};
-use crate::stop::Stop;
+use super::StateChange;
+use crate::rows::{Entry, Property, PropertyTotals};
+use crate::rule_error::RuleError;
 use crate::{Fault, FileId, rules, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Sets and removes properties of an entry, and writes its row if the property totals change.
     pub(crate) fn set_properties(
         &mut self,
         entry: &mut Entry,
         set: &[Property],
         remove: &[String],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         let (id, mut sum) = (entry.file_id, entry.properties.unwrap_or_default());
         for name in remove {
-            if self.forget_property(id, name, &mut sum)? {
+            if self.subtract_property(id, name, &mut sum)? {
                 tables::delete_property(self.store, id, name)?;
             }
         }
         for Property { name, value } in set {
-            self.forget_property(id, name, &mut sum)?;
+            self.subtract_property(id, name, &mut sum)?;
             sum.add(name, value);
             tables::put_property(self.store, id, name, value)?;
         }
         rules::check_property_sum(&sum)?;
-        if entry.properties != sum.kept() {
-            entry.properties = sum.kept();
+        if entry.properties != sum.stored() {
+            entry.properties = sum.stored();
             tables::put_entry(self.store, entry)?;
         }
         Ok(())
     }
 
     /// Subtracts a property from the totals. Returns whether the property exists.
-    fn forget_property(&self, id: FileId, name: &str, sum: &mut PropertySum) -> Result<bool, Fault> {
+    fn subtract_property(&self, id: FileId, name: &str, sum: &mut PropertyTotals) -> Result<bool, Fault> {
         // Most entries have no properties.
-        let known = if sum.names > 0 { tables::property(self.store, id, name)? } else { None };
-        if let Some(value) = &known {
-            sum.take(name, value);
+        let existing = if sum.names > 0 { tables::property(self.store, id, name)? } else { None };
+        if let Some(value) = &existing {
+            sum.remove(name, value);
         }
-        Ok(known.is_some())
+        Ok(existing.is_some())
     }
 
     /// Replaces the properties of `to` with those of `from`.
@@ -48,12 +48,12 @@ impl Change<'_> {
             return Ok(());
         }
         self.drop_properties(to)?;
-        let mut sum = PropertySum::default();
+        let mut sum = PropertyTotals::default();
         for Property { name, value } in tables::properties(self.store, from.file_id)? {
             sum.add(&name, &value);
             tables::put_property(self.store, to.file_id, &name, &value)?;
         }
-        to.properties = sum.kept();
+        to.properties = sum.stored();
         tables::put_entry(self.store, to)
     }
 

@@ -8,31 +8,31 @@
 //!
 //! Recreating the entries for the heir would lose ids, versions, grants and locks.
 
-use super::Change;
-use crate::rows::{Bucket, DOOMED, Entry, Lock, NO_PARENT, Removal, Retention, Usage, User};
-use crate::stop::{Stop, reject};
+use super::StateChange;
+use crate::rows::{AccountRemoval, Bucket, Entry, Lock, NO_PARENT, REAP_PARENT, Retention, Usage, User};
+use crate::rule_error::{RuleError, reject};
 use crate::tables::{self, keys};
 use crate::terms::PathRef;
 use crate::{Fault, Fence, FileId, FilePath, RejectionKind, UserId, rules};
 
 /// Names read per directory scan.
-const LOOK: usize = 32;
+const PAGE: usize = 32;
 /// Maximum scans per command. The row limit does not bound them, because entering a directory changes no row.
-const MAX_LOOKS: u32 = 250;
+const MAX_SCANS: u32 = 250;
 /// Locks, grants, trashed entries and sessions removed per step, of each kind.
 const BATCH: usize = 50;
-const UPLOADS: usize = 10;
+const UPLOAD_BATCH: usize = 10;
 /// Maximum names tried for the directory in the heir's tree.
-const MAX_NAMES: u32 = 100;
+const MAX_NAME_ATTEMPTS: u32 = 100;
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// The user who is charged for this owner's entries: the heir during a removal, and otherwise the owner.
-    pub(crate) fn payer(&self, owner: UserId) -> Result<UserId, Fault> {
+    pub(crate) fn quota_owner(&self, owner: UserId) -> Result<UserId, Fault> {
         Ok(tables::removal(self.store, owner)?.map_or(owner, |removal| removal.heir))
     }
 
     /// Subtracts `files` from the number of files that an account under removal still owns.
-    pub(crate) fn count_left(&mut self, user: UserId, files: u64) -> Result<(), Fault> {
+    pub(crate) fn subtract_remaining_files(&mut self, user: UserId, files: u64) -> Result<(), Fault> {
         if files > 0
             && let Some(mut removal) = tables::removal(self.store, user)?
         {
@@ -43,7 +43,7 @@ impl Change<'_> {
     }
 
     /// Starts removing an account. With `trash_of`, its files go to that admin's trash instead of the heir's tree.
-    pub(crate) fn begin_removal(&mut self, user: User, heir: &User, trash_of: Option<UserId>) -> Result<(), Stop> {
+    pub(crate) fn begin_removal(&mut self, user: User, heir: &User, trash_of: Option<UserId>) -> Result<(), RuleError> {
         self.end_access(user.user_id)?;
         self.leave_groups(user.user_id)?;
         // The heir, and those with whom the heir's root is shared, gain access.
@@ -53,28 +53,34 @@ impl Change<'_> {
                 tables::delete_invite(self.store, &hash, &invite)?;
             }
         }
-        let had = tables::usage(self.store, user.user_id)?;
-        let has = tables::usage(self.store, heir.user_id)?;
+        let user_usage = tables::usage(self.store, user.user_id)?;
+        let heir_usage = tables::usage(self.store, heir.user_id)?;
         let sum = Usage {
-            bytes: has.bytes.saturating_add(had.bytes),
-            files: has.files.saturating_add(had.files),
-            uploads: has.uploads.saturating_add(had.uploads),
-            ..has
+            bytes: heir_usage.bytes.saturating_add(user_usage.bytes),
+            files: heir_usage.files.saturating_add(user_usage.files),
+            uploads: heir_usage.uploads.saturating_add(user_usage.uploads),
+            ..heir_usage
         };
         tables::put_usage(self.store, heir.user_id, &sum)?;
         tables::put_usage(self.store, user.user_id, &Usage::default())?;
-        let removal = Removal { heir: heir.user_id, root: user.root, files: had.files, through: None, walked: false };
+        let removal = AccountRemoval {
+            heir: heir.user_id,
+            root: user.root,
+            files: user_usage.files,
+            through: None,
+            walked: false,
+        };
 
-        let mut root = tables::known_entry(self.store, user.root)?;
-        let filled = tables::has_children(self.store, root.file_id)?;
-        if !filled || (trash_of.is_some() && self.policy.trash_ms == 0) {
-            self.doom(root)?;
+        let mut root = tables::require_entry(self.store, user.root)?;
+        let has_children = tables::has_children(self.store, root.file_id)?;
+        if !has_children || (trash_of.is_some() && self.policy.trash_ms == 0) {
+            self.queue_for_reaping(root)?;
         } else if let Some(admin) = trash_of {
             self.hand_over_entry(&mut root, user.user_id, heir.user_id)?;
             let path = FilePath::parse(&format!("/{}", user.username)).unwrap_or_default();
-            self.bin(root, path, admin, self.policy.trash_ms)?;
+            self.move_to_trash(root, path, admin, self.policy.trash_ms)?;
         } else {
-            self.hang_below(&user.username, root, &user, heir)?;
+            self.attach_to_heir(&user.username, root, &user, heir)?;
         }
         tables::put_removal(self.store, user.user_id, &removal)?;
         let user = User { disabled: true, admin: false, admin_by_issuer: false, code: None, ..user };
@@ -82,16 +88,16 @@ impl Change<'_> {
     }
 
     /// Turns the removed account's root into a top-level directory of the heir.
-    fn hang_below(&mut self, name: &str, mut root: Entry, user: &User, heir: &User) -> Result<(), Stop> {
-        for number in 1..=MAX_NAMES {
+    fn attach_to_heir(&mut self, name: &str, mut root: Entry, user: &User, heir: &User) -> Result<(), RuleError> {
+        for number in 1..=MAX_NAME_ATTEMPTS {
             let name = if number == 1 { format!("/{name}") } else { format!("/{name}-{number}") };
             let path = FilePath::parse(&name).unwrap_or_default();
             if tables::child(self.store, heir.root, &name[1..])?.is_some() {
                 continue;
             }
-            let spot = rules::spot_in(self.store, heir, &PathRef { owner: None, path })?;
-            let below = rules::check_depth(&spot.path, &root)?;
-            (root.parent, root.name) = self.make_parents(&spot, below)?;
+            let vacant = rules::vacant_path_in(self.store, heir, &PathRef { owner: None, path })?;
+            let below = rules::check_depth(&vacant.path, &root)?;
+            (root.parent, root.name) = self.make_parents(&vacant, below)?;
             self.hand_over_entry(&mut root, user.user_id, heir.user_id)?;
             return Ok(tables::link(self.store, &root)?);
         }
@@ -101,15 +107,15 @@ impl Change<'_> {
     }
 
     /// Continues a removal until about `limit` rows have been touched.
-    pub(crate) fn go_on_with_removal(
+    pub(crate) fn continue_removal(
         &mut self,
         user: UserId,
-        mut removal: Removal,
+        mut removal: AccountRemoval,
         limit: u32,
         rows: &mut u32,
     ) -> Result<(), Fault> {
         while *rows < limit {
-            if !self.end_what_is_held(user, rows)? {
+            if !self.release_user_resources(user, rows)? {
                 break;
             }
         }
@@ -121,7 +127,7 @@ impl Change<'_> {
             *rows = rows.saturating_add(1);
         }
         // Files that await reaping need the removal row to be credited to the heir's usage.
-        let gone = removal.files == 0 || !tables::has_children(self.store, DOOMED)?;
+        let gone = removal.files == 0 || !tables::has_children(self.store, REAP_PARENT)?;
         if removal.walked && gone && *rows < limit {
             tables::delete_removal(self.store, user)?;
             tables::put_usage(self.store, user, &Usage::default())?;
@@ -134,7 +140,7 @@ impl Change<'_> {
     }
 
     /// Removes a batch of the account's locks, grants, uploads, trash and sessions. Returns whether there were any.
-    fn end_what_is_held(&mut self, user: UserId, rows: &mut u32) -> Result<bool, Fault> {
+    fn release_user_resources(&mut self, user: UserId, rows: &mut u32) -> Result<bool, Fault> {
         let before = *rows;
         for (fence, file) in tables::locks_of(self.store, user, Fence(0), BATCH)? {
             match tables::lock(self.store, file, fence)? {
@@ -150,12 +156,12 @@ impl Change<'_> {
             tables::delete_grant(self.store, user, grant.file_id)?;
             *rows = rows.saturating_add(2);
         }
-        for (id, _) in tables::uploads_of(self.store, user, None, UPLOADS)? {
+        for (id, _) in tables::uploads_of(self.store, user, None, UPLOAD_BATCH)? {
             self.end_upload(user, id)?;
             *rows = rows.saturating_add(6);
         }
         for (deleted_at, file, _) in tables::trash_of(self.store, user, &[], BATCH)? {
-            self.unbin(user, deleted_at, file)?;
+            self.purge_from_trash(user, deleted_at, file)?;
             *rows = rows.saturating_add(7);
         }
         for hash in tables::sessions_of(self.store, user, &[], BATCH)? {
@@ -168,21 +174,27 @@ impl Change<'_> {
     }
 
     /// Makes the heir the owner of the entries below the former root, in pre-order.
-    fn walk_removal(&mut self, user: UserId, removal: &mut Removal, limit: u32, rows: &mut u32) -> Result<(), Fault> {
+    fn walk_removal(
+        &mut self,
+        user: UserId,
+        removal: &mut AccountRemoval,
+        limit: u32,
+        rows: &mut u32,
+    ) -> Result<(), Fault> {
         let start = keys::entry(removal.root).to_vec();
         let mut from = removal.through.take().unwrap_or_else(|| start.clone());
-        for _ in 0..MAX_LOOKS {
+        for _ in 0..MAX_SCANS {
             if *rows >= limit {
                 break;
             }
             // A tree that awaits reaping needs no new owner. It may have been deleted since the last batch.
             let root = tables::entry(self.store, removal.root)?;
-            if root.is_none_or(|root| root.parent == DOOMED) {
+            if root.is_none_or(|root| root.parent == REAP_PARENT) {
                 removal.walked = true;
                 return Ok(());
             }
             let Some(directory) = from.first_chunk::<8>().map(|id| FileId(u64::from_be_bytes(*id))) else { break };
-            let children = tables::children_with_deleted(self.store, directory, &from, LOOK)?;
+            let children = tables::children_with_deleted(self.store, directory, &from, PAGE)?;
             if children.is_empty() {
                 if directory == removal.root {
                     removal.walked = true;
@@ -237,13 +249,13 @@ impl Change<'_> {
             let Some(bucket) = tables::bucket(self.store, id)? else { return Ok(4) };
             let rows = tables::delete_bucket(self.store, id)?;
             let Bucket { versioning, has_public_objects, .. } = bucket;
-            let kept = Bucket { owner: heir, versioning, has_public_objects, ..Bucket::default() };
-            if !kept.is_empty() {
-                tables::put_bucket(self.store, id, &kept)?;
+            let inherited = Bucket { owner: heir, versioning, has_public_objects, ..Bucket::default() };
+            if !inherited.is_empty() {
+                tables::put_bucket(self.store, id, &inherited)?;
             }
             return Ok(4 + rows);
         }
-        self.count_left(user, 1)?;
+        self.subtract_remaining_files(user, 1)?;
         Ok(8)
     }
 }

@@ -1,10 +1,10 @@
 //! Maintains the list of pending repairs that the servers' counters do not reveal.
 
-use super::Change;
-use crate::rows::{Extent, Repair, RepairReason};
+use super::StateChange;
+use crate::rows::{Extent, QueuedRepair, RepairReason};
 use crate::{ExtentAt, Fault, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Lists an extent for repair, or unlists it. It is listed while it references too few or too many copies, a copy
     /// is damaged, or two share a machine needlessly. Also writes the extent's row, which records its position in the
     /// list.
@@ -18,7 +18,7 @@ impl Change<'_> {
         extent.owed = None;
         if extent.lost {
             // A written-off extent waits for no repair, and any copy that counts revives it.
-            if self.counted(&extent.replicas)? == 0 {
+            if self.valid_copies(&extent.replicas)? == 0 {
                 return tables::put_extent(self.store, at, &extent);
             }
             extent.lost = false;
@@ -27,8 +27,8 @@ impl Change<'_> {
         let miscounted = extent.replicas.len() != self.wanted_copies();
         if damaged || miscounted || self.could_spread(&extent)? {
             let reason = if damaged { RepairReason::BadCopy } else { RepairReason::ShortWrite };
-            let copies = u32::try_from(self.counted(&extent.replicas)?).unwrap_or(u32::MAX);
-            tables::put_repair(self.store, copies, at, &Repair { reason, since })?;
+            let copies = u32::try_from(self.valid_copies(&extent.replicas)?).unwrap_or(u32::MAX);
+            tables::put_repair(self.store, copies, at, &QueuedRepair { reason, since })?;
             extent.owed = Some(copies);
         }
         tables::put_extent(self.store, at, &extent)

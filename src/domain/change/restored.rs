@@ -1,20 +1,20 @@
 //! Inserts restored rows, with the same invariants as ordinary changes.
 
-use super::Change;
-use crate::attributes::Attributes;
+use super::StateChange;
+use crate::attributes::VersionAttributes;
 use crate::restored::{self, GAP};
-use crate::rows::{Children, Content, Entry, FileVersion, NO_PARENT, Restore};
-use crate::stop::{Stop, reject, require};
-use crate::tables::{self, Counter};
+use crate::rows::{ChildCounts, Content, Entry, FileVersion, NO_PARENT, RestoreProgress};
+use crate::rule_error::{RuleError, reject, require};
+use crate::tables::{self, IdCounter};
 use crate::{ClusterTime, ContentId, Fault, Fence, RejectionKind, Sha256, rules};
 
-impl Change<'_> {
+impl StateChange<'_> {
     pub(crate) fn is_restoring(&self) -> Result<bool, Fault> {
         Ok(tables::restore(self.store)?.is_some_and(|restore| !restore.done))
     }
 
     /// Starts a restore in an unused cluster, or resumes the restore of the same backup.
-    pub(crate) fn admit_backup(&mut self, backup: &Sha256) -> Result<Restore, Stop> {
+    pub(crate) fn admit_backup(&mut self, backup: &Sha256) -> Result<RestoreProgress, RuleError> {
         let refused = |detail: &str| Err(reject(RejectionKind::AlreadyExists, detail));
         match tables::restore(self.store)? {
             Some(restore) if restore.done => {
@@ -28,11 +28,11 @@ impl Change<'_> {
             None => {
                 // Counters that have no row in the backup must skip the gap too.
                 tables::put_last_fence(self.store, Fence(GAP))?;
-                for counter in [Counter::File, Counter::User] {
+                for counter in [IdCounter::File, IdCounter::User] {
                     let first = counter.peek(self.store)?;
                     counter.set(self.store, first.saturating_add(GAP))?;
                 }
-                Ok(Restore {
+                Ok(RestoreProgress {
                     backup: *backup,
                     entries: 0,
                     users: 0,
@@ -55,7 +55,7 @@ impl Change<'_> {
     }
 
     /// Links an entry at its position in the backup. Its parent may be restored later.
-    pub(crate) fn link_restored(&mut self, entry: &Entry) -> Result<(), Stop> {
+    pub(crate) fn link_restored(&mut self, entry: &Entry) -> Result<(), RuleError> {
         restored::check_entry(entry)?;
         if entry.parent != NO_PARENT {
             if let Some(parent) = tables::entry(self.store, entry.parent)? {
@@ -72,11 +72,11 @@ impl Change<'_> {
                 "the backup has two entries with the same name in one directory: verify the backup",
             )?;
         }
-        if !entry.is_directory() && tables::number_of_children(self.store, entry.file_id)? != Children::default() {
-            return Err(restored::unfit("the parent of an entry is a file"));
+        if !entry.is_directory() && tables::number_of_children(self.store, entry.file_id)? != ChildCounts::default() {
+            return Err(restored::invalid_backup("the parent of an entry is a file"));
         }
         tables::link(self.store, entry)?;
-        self.give_none_below(Counter::File, entry.file_id.0.saturating_add(1))?;
+        self.raise_counter(IdCounter::File, entry.file_id.0.saturating_add(1))?;
         if let Some(file) = entry.file()
             && file.last_fence > tables::last_fence(self.store)?
         {
@@ -86,24 +86,29 @@ impl Change<'_> {
     }
 
     /// Sets a restored content's reference count to zero. The rows that reference it are restored later.
-    pub(crate) fn unname_restored(&mut self, id: ContentId) -> Result<(), Stop> {
-        let mut content = tables::known_content(self.store, id)?;
+    pub(crate) fn clear_restored_refs(&mut self, id: ContentId) -> Result<(), RuleError> {
+        let mut content = tables::require_content(self.store, id)?;
         content.refs = 0;
         Ok(tables::put_content(self.store, id, &content)?)
     }
 
     /// Restores a node of a patched content. Its children precede it.
-    pub(crate) fn restore_node(&mut self, id: ContentId, content: Content, restore: &mut Restore) -> Result<(), Stop> {
+    pub(crate) fn restore_node(
+        &mut self,
+        id: ContentId,
+        content: Content,
+        restore: &mut RestoreProgress,
+    ) -> Result<(), RuleError> {
         if tables::content(self.store, id)?.is_some() {
             return Ok(());
         }
         restored::check_content(&content)?;
         let node = tables::as_tree(id, content.clone());
         if !rules::is_valid_node(self.store, &node)? {
-            return Err(restored::unfit("a patched content is malformed, or precedes its parts"));
+            return Err(restored::invalid_backup("a patched content is malformed, or precedes its parts"));
         }
         for slice in &node.slices {
-            let is_first = self.name_content(slice.content_id)?.refs == 1;
+            let is_first = self.add_content_ref(slice.content_id)?.refs == 1;
             restore.unnamed = restore.unnamed.saturating_sub(u64::from(is_first));
         }
         restore.contents = restore.contents.saturating_add(1);
@@ -111,8 +116,9 @@ impl Change<'_> {
         Ok(tables::put_content(self.store, id, &Content { refs: 0, counted: None, ..content })?)
     }
 
-    /// Moves the deadline of an object lock to this cluster's time. It has no upper bound, and never ends before its date.
-    pub(crate) fn restore_deadline(&self, attributes: Option<&mut Attributes>, taken_at: ClusterTime) {
+    /// Moves the deadline of an object lock to this cluster's time. It has no upper bound, and never ends before its
+    /// date.
+    pub(crate) fn restore_deadline(&self, attributes: Option<&mut VersionAttributes>, taken_at: ClusterTime) {
         if let Some(retain) = attributes.and_then(|attributes| attributes.retain_until.as_mut()) {
             let left = retain.deadline.0.saturating_sub(taken_at.0).max(retain.date.0.saturating_sub(self.wall.0));
             retain.deadline = self.now.plus_ms(left);
@@ -121,34 +127,34 @@ impl Change<'_> {
 
     /// Adds a restored version's reference to its content, which must precede it. A multipart file without a digest
     /// gains one, because a restore uploads it sequentially.
-    pub(crate) fn name_restored(
+    pub(crate) fn reference_restored(
         &mut self,
         file: &mut FileVersion,
         taken_at: ClusterTime,
-        restore: &mut Restore,
-    ) -> Result<(), Stop> {
+        restore: &mut RestoreProgress,
+    ) -> Result<(), RuleError> {
         if file.marker {
             return restored::check_marker(file);
         }
         self.restore_deadline(file.attributes.as_deref_mut(), taken_at);
-        let early = || restored::unfit("a file precedes its content");
+        let early = || restored::invalid_backup("a file precedes its content");
         let content = tables::content(self.store, file.content_id)?.ok_or_else(early)?;
-        restored::check_named(file, &content)?;
+        restored::check_content_matches(file, &content)?;
         file.sha256 = content.sha256().or(file.sha256);
         if content.refs == 0 {
             restore.unnamed = restore.unnamed.saturating_sub(1);
         }
-        self.name_content(file.content_id)?;
+        self.add_content_ref(file.content_id)?;
         Ok(())
     }
 
     /// Converts the expiry time `until`, from a backup taken at `taken_at`, to this cluster's time.
     pub(crate) fn restored_until(&self, until: ClusterTime, taken_at: ClusterTime) -> ClusterTime {
-        self.now.plus_ms(until.0.saturating_sub(taken_at.0).clamp(1, restored::MAX_LEFT_MS))
+        self.now.plus_ms(until.0.saturating_sub(taken_at.0).clamp(1, restored::MAX_REMAINING_MS))
     }
 
     /// Ensures that a counter issues no id below `next`.
-    pub(crate) fn give_none_below(&mut self, counter: Counter, next: u64) -> Result<(), Stop> {
+    pub(crate) fn raise_counter(&mut self, counter: IdCounter, next: u64) -> Result<(), RuleError> {
         if counter.peek(self.store)? < next {
             counter.set(self.store, next)?;
         }

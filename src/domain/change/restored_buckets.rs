@@ -1,22 +1,27 @@
 //! The rows of buckets in a restore. Each step may be repeated.
 
-use super::Change;
-use crate::restored::unfit;
-use crate::rows::{Bucket, BucketDocument, DocumentKind, PublicAccessBlock, PublishedName, Restore};
+use super::StateChange;
+use crate::restored::invalid_backup;
+use crate::rows::{Bucket, BucketDocument, DocumentKind, PublicAccessBlock, PublishedName, RestoreProgress};
+use crate::rule_error::RuleError;
 use crate::rules::{self, MAX_BUCKET_NAMES};
-use crate::stop::Stop;
 use crate::tables::{self, MAX_BUCKETS};
 use crate::{FileId, Table};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// The directory precedes this row, and the documents and the name follow it.
-    pub(crate) fn restore_bucket(&mut self, id: FileId, row: &Bucket, restore: &mut Restore) -> Result<(), Stop> {
+    pub(crate) fn restore_bucket(
+        &mut self,
+        id: FileId,
+        row: &Bucket,
+        restore: &mut RestoreProgress,
+    ) -> Result<(), RuleError> {
         if tables::bucket(self.store, id)?.is_some() {
             return Ok(());
         }
         rules::check_stored_bucket(row, tables::entry(self.store, id)?.as_ref())?;
         if restore.buckets >= MAX_BUCKETS as u64 {
-            return Err(unfit("the backup has too many buckets with settings"));
+            return Err(invalid_backup("the backup has too many buckets with settings"));
         }
         // A revision is also the cluster time of the last change, and the old cluster's time means nothing here.
         tables::put_bucket(self.store, id, &Bucket { revision: self.now.0, ..row.clone() })?;
@@ -34,14 +39,14 @@ impl Change<'_> {
         &mut self,
         id: FileId,
         document: &BucketDocument,
-        restore: &mut Restore,
-    ) -> Result<(), Stop> {
+        restore: &mut RestoreProgress,
+    ) -> Result<(), RuleError> {
         if self.store.get(Table::BucketDocuments, &tables::bucket_document_key(id, document.kind()))?.is_some() {
             return Ok(());
         }
         rules::check_bucket_document(document)?;
         if !tables::bucket(self.store, id)?.is_some_and(|row| row.describes(document)) {
-            return Err(unfit("a document does not match its bucket, or precedes it"));
+            return Err(invalid_backup("a document does not match its bucket, or precedes it"));
         }
         tables::put_bucket_document(self.store, id, document)?;
         restore.bucket_rows = restore.bucket_rows.saturating_add(1);
@@ -53,16 +58,16 @@ impl Change<'_> {
         &mut self,
         name: &str,
         row: &PublishedName,
-        restore: &mut Restore,
-    ) -> Result<(), Stop> {
+        restore: &mut RestoreProgress,
+    ) -> Result<(), RuleError> {
         if tables::published(self.store, name)?.is_some() {
             return Ok(());
         }
         if !rules::is_stored_name(self.store, name, row)? {
-            return Err(unfit("a published name is invalid, or does not match its bucket"));
+            return Err(invalid_backup("a published name is invalid, or does not match its bucket"));
         }
         if tables::number_of_published(self.store)? >= MAX_BUCKET_NAMES {
-            return Err(unfit("the backup has too many bucket names"));
+            return Err(invalid_backup("the backup has too many bucket names"));
         }
         tables::put_published(self.store, name, row)?;
         restore.bucket_rows = restore.bucket_rows.saturating_add(1);
@@ -73,10 +78,10 @@ impl Change<'_> {
     pub(crate) fn restore_public_access_block(
         &mut self,
         block: &PublicAccessBlock,
-        restore: &mut Restore,
-    ) -> Result<(), Stop> {
+        restore: &mut RestoreProgress,
+    ) -> Result<(), RuleError> {
         if *block == PublicAccessBlock::default() {
-            return Err(unfit("the cluster's public access block is empty"));
+            return Err(invalid_backup("the cluster's public access block is empty"));
         }
         if tables::cluster_public_access_block(self.store)? == PublicAccessBlock::default() {
             tables::put_cluster_public_access_block(self.store, block)?;

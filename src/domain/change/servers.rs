@@ -1,11 +1,11 @@
 //! File servers and the ring.
 
-use super::Change;
+use super::StateChange;
 use crate::rows::Server;
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 use crate::{Epoch, Fault, RejectionKind, ServerId, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Writes a server whose eligibility for new files may have changed. The number of eligible servers is stored, so
     /// that a commit need not read all servers.
     pub(crate) fn put_server(&mut self, was_eligible: bool, server: &Server) -> Result<(), Fault> {
@@ -44,13 +44,13 @@ impl Change<'_> {
     }
 
     /// Loads a server, provided that it still serves the epoch that the leader observed.
-    pub(crate) fn serving(&self, id: ServerId, epoch: Epoch) -> Result<Server, Stop> {
+    pub(crate) fn serving(&self, id: ServerId, epoch: Epoch) -> Result<Server, RuleError> {
         tables::server(self.store, id)?.filter(|server| server.serves(epoch)).ok_or_else(|| {
             reject(RejectionKind::StaleState, format!("file server {id} is down or its epoch has changed"))
         })
     }
 
-    pub(crate) fn known_server(&self, id: ServerId) -> Result<Server, Stop> {
+    pub(crate) fn known_server(&self, id: ServerId) -> Result<Server, RuleError> {
         tables::server(self.store, id)?.ok_or_else(|| {
             reject(RejectionKind::NotFound, format!("there is no file server {id}: see `ringmaster ring status`"))
         })

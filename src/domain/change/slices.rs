@@ -1,15 +1,16 @@
 //! Builds and releases the trees of patched contents.
 //!
-//! Nodes are contents: immutable and reference-counted. An edit copies the paths that it touches and shares the rest, so its cost
-//! grows with the logarithm of the number of slices, and readers, pins and backups of the previous content are unaffected.
+//! Nodes are contents: immutable and reference-counted. An edit copies the paths that it touches and shares the rest,
+//! so its cost grows with the logarithm of the number of slices, and readers, pins and backups of the previous content
+//! are unaffected.
 
 use std::ops::Range;
 
-use super::Change;
-use crate::posix::Edit;
-use crate::rows::{Content, ContentState, Dead, Layout, MAX_LEVEL, MAX_SLICES, Slice, Slices};
-use crate::stop::{Stop, astray, require};
-use crate::tables::{self, Counter};
+use super::StateChange;
+use crate::posix::ContentEdit;
+use crate::rows::{Content, ContentLayout, ContentState, DeadContent, MAX_LEVEL, MAX_SLICES, Slice, SliceNode};
+use crate::rule_error::{RuleError, inconsistent, require};
+use crate::tables::{self, IdCounter};
 use crate::terms::NewExtent;
 use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, RejectionKind, Sha256, UserId, backup_retention, rules};
 
@@ -18,19 +19,19 @@ const NODE_IDS: u128 = 0xffff << 112;
 
 /// A content on which the caller holds one reference.
 #[derive(Clone, Copy)]
-pub(crate) struct Built {
+pub(crate) struct EditedContent {
     pub(crate) content_id: ContentId,
     pub(crate) size: u64,
     pub(crate) sha256: Option<Sha256>,
 }
 
-enum Child {
+enum SliceTreeChild {
     Stored(Slice),
     /// A node that this edit has copied. It is never empty.
-    Copied(Vec<Child>),
+    Copied(Vec<SliceTreeChild>),
 }
 
-impl Child {
+impl SliceTreeChild {
     fn start(&self) -> u64 {
         match self {
             Self::Stored(slice) => slice.offset,
@@ -46,7 +47,7 @@ impl Child {
     }
 
     /// The children of this node, which has `level`.
-    fn open(self, store: &dyn ReadStore, level: u32) -> Result<Vec<Self>, Stop> {
+    fn open(self, store: &dyn ReadStore, level: u32) -> Result<Vec<Self>, RuleError> {
         Ok(match self {
             Self::Stored(slice) => stored(tables::tree_node(store, slice.content_id, level)?.slices),
             Self::Copied(children) => children,
@@ -54,31 +55,32 @@ impl Child {
     }
 }
 
-fn stored(slices: Vec<Slice>) -> Vec<Child> {
-    slices.into_iter().map(Child::Stored).collect()
+fn stored(slices: Vec<Slice>) -> Vec<SliceTreeChild> {
+    slices.into_iter().map(SliceTreeChild::Stored).collect()
 }
 
-/// Replaces `range` by `new`, or by a hole, among the children of a node of `level`. They may become too many for one node.
+/// Replaces `range` by `new`, or by a hole, among the children of a node of `level`. They may become too many for one
+/// node.
 fn replace(
     store: &dyn ReadStore,
-    children: &mut Vec<Child>,
+    children: &mut Vec<SliceTreeChild>,
     level: u32,
     range: &Range<u64>,
     new: Option<Slice>,
-) -> Result<(), Stop> {
+) -> Result<(), RuleError> {
     let mut first = children.partition_point(|child| child.end() <= range.start);
     let mut last = children.partition_point(|child| child.start() < range.end).max(first);
     if range.is_empty() || (first == last && new.is_none()) {
         return Ok(());
     }
     if level <= 1 {
-        let part = |child: Option<&Child>, range| match child {
-            Some(Child::Stored(slice)) => slice.within(range),
+        let part = |child: Option<&SliceTreeChild>, range| match child {
+            Some(SliceTreeChild::Stored(slice)) => slice.within(range),
             _ => None,
         };
         let hit = &children[first..last];
         let parts = [part(hit.first(), 0..range.start), new, part(hit.last(), range.end..u64::MAX)];
-        children.splice(first..last, parts.into_iter().flatten().map(Child::Stored));
+        children.splice(first..last, parts.into_iter().flatten().map(SliceTreeChild::Stored));
         return Ok(());
     }
     if first == last {
@@ -98,23 +100,26 @@ fn replace(
 }
 
 /// Distributes children evenly over as few nodes as possible.
-fn split(mut children: Vec<Child>) -> Vec<Child> {
+fn split(mut children: Vec<SliceTreeChild>) -> Vec<SliceTreeChild> {
     let nodes = children.len().div_ceil(MAX_SLICES);
-    (1..=nodes).rev().map(|left| Child::Copied(children.drain(..children.len().div_ceil(left)).collect())).collect()
+    (1..=nodes)
+        .rev()
+        .map(|left| SliceTreeChild::Copied(children.drain(..children.len().div_ceil(left)).collect()))
+        .collect()
 }
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// The content that results from an edit of `base`, or of an empty content.
     pub(crate) fn edit_content(
         &mut self,
         base: Option<ContentId>,
-        edit: &Edit,
+        edit: &ContentEdit,
         file: FileId,
         owner: UserId,
-    ) -> Result<Built, Stop> {
-        let Slices { size, mut level, slices } = match base {
-            Some(id) => tables::as_tree(id, tables::known_content(self.store, id)?),
-            None => Slices { size: 0, level: 1, slices: Vec::new() },
+    ) -> Result<EditedContent, RuleError> {
+        let SliceNode { size, mut level, slices } = match base {
+            Some(id) => tables::as_tree(id, tables::require_content(self.store, id)?),
+            None => SliceNode { size: 0, level: 1, slices: Vec::new() },
         };
         let size = rules::check_edit(edit, size)?;
         let mut children = stored(slices);
@@ -140,12 +145,12 @@ impl Change<'_> {
         }
         require(level <= MAX_LEVEL, RejectionKind::TooManyRequests, "the file is too fragmented: write it again")?;
         let built = self.put_root(children, level, size, file, owner)?;
-        data.map(|id| self.drop_content(id)).transpose()?;
+        data.map(|id| self.drop_content_ref(id)).transpose()?;
         Ok(built)
     }
 
     /// Stores an edit's blob as a content with one reference.
-    fn put_data(&mut self, edit: &Edit, file: FileId) -> Result<Option<ContentId>, Stop> {
+    fn put_data(&mut self, edit: &ContentEdit, file: FileId) -> Result<Option<ContentId>, RuleError> {
         let written = edit.writes.iter().fold(edit.append, |sum, write| sum.saturating_add(write.length));
         let matches = edit.data.as_ref().map(|data| data.size) == (written > 0).then_some(written);
         require(matches, RejectionKind::InvalidRequest, "the length of the data differs from that of the ranges")?;
@@ -159,45 +164,45 @@ impl Change<'_> {
 
     fn put_root(
         &mut self,
-        children: Vec<Child>,
+        children: Vec<SliceTreeChild>,
         level: u32,
         size: u64,
         file: FileId,
         owner: UserId,
-    ) -> Result<Built, Stop> {
+    ) -> Result<EditedContent, RuleError> {
         // A file that was written in one piece needs no tree.
-        if let [Child::Stored(Slice { length, content_id, .. })] = children[..]
+        if let [SliceTreeChild::Stored(Slice { length, content_id, .. })] = children[..]
             && length == size
-            && tables::known_content(self.store, content_id)?.size() == size
+            && tables::require_content(self.store, content_id)?.size() == size
         {
-            return Ok(Built { content_id, size, sha256: self.name_content(content_id)?.sha256() });
+            return Ok(EditedContent { content_id, size, sha256: self.add_content_ref(content_id)?.sha256() });
         }
-        let mut last_id = NODE_IDS | u128::from(Counter::File.take(self.store)?) << 32;
+        let mut last_id = NODE_IDS | u128::from(IdCounter::File.take(self.store)?) << 32;
         let content_id = self.put_node(children, level, size, file, owner, &mut last_id)?;
-        Ok(Built { content_id, size, sha256: (size == 0).then(|| rules::slices_digest(&[])) })
+        Ok(EditedContent { content_id, size, sha256: (size == 0).then(|| rules::slices_digest(&[])) })
     }
 
     fn put_node(
         &mut self,
-        children: Vec<Child>,
+        children: Vec<SliceTreeChild>,
         level: u32,
         size: u64,
         made_for: FileId,
         owner: UserId,
         last_id: &mut u128,
-    ) -> Result<ContentId, Stop> {
+    ) -> Result<ContentId, RuleError> {
         let mut slices = Vec::with_capacity(children.len());
         for child in children {
             let (offset, end) = (child.start(), child.end());
             slices.push(match child {
-                Child::Stored(slice) => {
-                    let source = self.name_content(slice.content_id)?;
+                SliceTreeChild::Stored(slice) => {
+                    let source = self.add_content_ref(slice.content_id)?;
                     if level == 1 && slice.length < source.size() {
                         self.count_patch_bytes(slice.content_id, source, owner)?;
                     }
                     slice
                 }
-                Child::Copied(below) => {
+                SliceTreeChild::Copied(below) => {
                     let content_id = self.put_node(below, level - 1, 0, made_for, owner, last_id)?;
                     Slice { offset, length: end.saturating_sub(offset), content_id, from: 0 }
                 }
@@ -206,9 +211,9 @@ impl Change<'_> {
         *last_id += 1;
         let id = ContentId(*last_id);
         if tables::content(self.store, id)?.is_some() {
-            return Err(astray(format!("the new content {id} already exists")));
+            return Err(inconsistent(format!("the new content {id} already exists")));
         }
-        let layout = Layout::Slices(Slices { size, level, slices });
+        let layout = ContentLayout::Slices(SliceNode { size, level, slices });
         let content = Content {
             made_for,
             refs: 1,
@@ -223,12 +228,12 @@ impl Change<'_> {
         Ok(id)
     }
 
-    /// Deletes a node that has no references and has lingered, and releases its children. Nodes below it are deleted too while
-    /// `rows` lasts, and are otherwise listed as dead. Returns the rows used.
-    pub(super) fn bury_node(
+    /// Deletes a node that has no references and has lingered, and releases its children. Nodes below it are deleted
+    /// too while `rows` lasts, and are otherwise listed as dead. Returns the rows used.
+    pub(super) fn reap_node(
         &mut self,
         id: ContentId,
-        node: &Slices,
+        node: &SliceNode,
         since: ClusterTime,
         rows: usize,
     ) -> Result<usize, Fault> {
@@ -237,12 +242,12 @@ impl Change<'_> {
         for slice @ Slice { content_id: id, .. } in &node.slices {
             let lower = if node.level > 1 { tables::content(self.store, *id)? } else { None };
             used += match lower.filter(|lower| lower.refs == 1) {
-                Some(Content { layout: Layout::Slices(lower), .. }) if used < rows => {
-                    self.bury_node(*id, &lower, since, rows - used)?
+                Some(Content { layout: ContentLayout::Slices(lower), .. }) if used < rows => {
+                    self.reap_node(*id, &lower, since, rows - used)?
                 }
                 Some(lower) => {
                     tables::put_content(self.store, *id, &Content { refs: 0, state: ContentState::Dead, ..lower })?;
-                    tables::put_dead(self.store, self.now, *id, &Dead { since, from: 0 })?;
+                    tables::put_dead(self.store, self.now, *id, &DeadContent { since, from: 0 })?;
                     2
                 }
                 // Data lingers again, because a version may have referred to it directly until a moment ago.

@@ -1,21 +1,21 @@
 //! Starts sweeps, which are background scans of all files.
 
-use super::Change;
+use super::StateChange;
 use crate::rows::{Sweep, SweepKind};
 use crate::{Fault, Schema, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Starts a sweep. A running sweep finishes its pass and then makes another; if it restarted instead, it might
     /// never finish while servers keep joining and leaving.
     pub(crate) fn begin_sweep(&mut self, kind: SweepKind) -> Result<(), Fault> {
         if let Some(sweep) = tables::sweep(self.store, kind)?.filter(|sweep| !sweep.resting) {
             return tables::put_sweep(self.store, kind, &Sweep { again: true, ..sweep });
         }
-        self.first_step(kind)
+        self.restart_sweep(kind)
     }
 
     /// Resets a sweep to the start of a pass.
-    pub(crate) fn first_step(&mut self, kind: SweepKind) -> Result<(), Fault> {
+    pub(crate) fn restart_sweep(&mut self, kind: SweepKind) -> Result<(), Fault> {
         // The start time identifies a sweep and must be unique, but cluster time may not advance between commands.
         tables::put_cluster_time(self.store, self.now.plus_ms(1))?;
         let mixed = tables::sweep(self.store, kind)?.is_some_and(|sweep| sweep.mixed);

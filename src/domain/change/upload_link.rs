@@ -1,19 +1,20 @@
 //! The counts of an upload link.
 
-use super::Change;
+use super::StateChange;
 use crate::rows::UploadTerms;
-use crate::stop::{Stop, astray};
+use crate::rule_error::{RuleError, inconsistent};
 use crate::{rules, tables};
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Counts a new file of `size` bytes against the limits of the request's upload link, if it came through one.
-    pub(super) fn count_link_upload(&mut self, size: u64) -> Result<(), Stop> {
+    pub(super) fn count_link_upload(&mut self, size: u64) -> Result<(), RuleError> {
         let key = self.store.scope().map(|scope| scope.key);
-        let Some((key, limits)) = key.zip(rules::upload_link_room(self.store, size)?) else { return Ok(()) };
-        let mut row = tables::program_key(self.store, key)?.ok_or_else(|| astray(format!("key {key} has no row")))?;
+        let Some((key, limits)) = key.zip(rules::check_upload_link(self.store, size)?) else { return Ok(()) };
+        let mut row =
+            tables::access_key(self.store, key)?.ok_or_else(|| inconsistent(format!("key {key} has no row")))?;
         // Both sums are within the limits.
         let counted = UploadTerms { files: limits.files + 1, bytes: limits.bytes + size, ..limits };
         row.terms.get_or_insert_default().uploads = Some(counted);
-        Ok(tables::put_program_key(self.store, key, &row)?)
+        Ok(tables::put_access_key(self.store, key, &row)?)
     }
 }

@@ -1,29 +1,29 @@
 //! Adds file versions, retains or drops old ones, and accounts for their usage.
 
-use super::{Change, Deletion};
-use crate::response::Access;
-use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, PatchedFile, Span};
-use crate::rules::{Found, Reached, Retained, Spot};
-use crate::stop::{Stop, astray, require, settle};
+use super::{DeleteOptions, StateChange};
+use crate::response::AccessLevel;
+use crate::rows::{Entry, EntryKind, File, FileVersion, OldVersion, PatchedFile, SubtreeSpan};
+use crate::rule_error::{RuleError, inconsistent, require, split_rejection};
+use crate::rules::{EffectiveRetention, PathLookup, ResolvedEntry, VacantPath};
 use crate::terms::{LockProof, NewContent, NewLock};
 use crate::{ContentId, Fault, FileId, FilePath, Outcome, RejectionKind, UserId, Version, id_floor, rules, tables};
 
 /// Maximum old versions dropped per update. More than one is dropped only after the retention limit was lowered.
 const MAX_DROPPED: usize = 8;
 /// Maximum version numbers probed per update, since some versions may have expired.
-const MAX_LOOKS: usize = 32;
+const MAX_LOOKUPS: usize = 32;
 /// Up to this many versions, the oldest is found with one scan. The gaps between their numbers can be of any size.
-const FEW: u64 = 64;
+const MAX_SCANNED_VERSIONS: u64 = 64;
 
-impl Change<'_> {
+impl StateChange<'_> {
     /// Stores new content as a file at the destination that `rules::resolve_destination` returned.
     pub(crate) fn store_at(
         &mut self,
-        found: Found,
+        found: PathLookup,
         new: &NewContent,
         locked: Option<&NewLock>,
         user: UserId,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, RuleError> {
         rules::check_content(new)?;
         rules::check_requested_lock(new.attributes.as_deref(), self.clocks())?;
         let (entry, path, access) = self.place_file(found, locked, user, |version| new.version(version, user))?;
@@ -36,33 +36,33 @@ impl Change<'_> {
     /// returned. With `locked`, it also locks the file for the user. The caller writes the content's row.
     pub(crate) fn place_file(
         &mut self,
-        found: Found,
+        found: PathLookup,
         locked: Option<&NewLock>,
         user: UserId,
         file: impl FnOnce(Version) -> FileVersion,
-    ) -> Result<(Entry, FilePath, Access), Stop> {
+    ) -> Result<(Entry, FilePath, AccessLevel), RuleError> {
         let (mut entry, path, access, above) = match found {
-            Found::Nothing(spot) => {
-                let entry = self.add_file(&spot, file(Version(1)))?;
-                (entry, spot.path, spot.access, spot.above.into_iter().rev().collect())
+            PathLookup::Vacant(vacant) => {
+                let entry = self.add_file(&vacant, file(Version(1)))?;
+                (entry, vacant.path, vacant.access, vacant.ancestors.into_iter().rev().collect())
             }
-            Found::Entry(reached) => {
-                let retained = self.retained(&reached)?;
-                let Reached { mut entry, path, access, above, .. } = reached;
-                let Some(mut known) = entry.file().cloned() else {
-                    return Err(astray(format!("entry {} is not a file", entry.file_id)));
+            PathLookup::Entry(resolved) => {
+                let retention = self.retention(&resolved)?;
+                let ResolvedEntry { mut entry, path, access, ancestors: above, .. } = resolved;
+                let Some(mut existing) = entry.file().cloned() else {
+                    return Err(inconsistent(format!("entry {} is not a file", entry.file_id)));
                 };
-                let mut next = file(id_floor::next_version(self.store, entry.file_id, &known)?);
+                let mut next = file(id_floor::next_version(self.store, entry.file_id, &existing)?);
                 self.admit_imported(entry.owner, &next, Some(&entry))?;
                 self.admit_acl(&mut next.attributes, above.iter().rev().copied())?;
                 if let Some(history) = rules::history(self.store, above.iter().copied())? {
                     let size = next.size;
                     self.end_void_lock(&entry)?;
                     self.push_version(&mut entry, &history, |_| next)?;
-                    self.use_room(entry.owner, size, 0)?;
+                    self.charge_quota(entry.owner, size, 0)?;
                     tables::put_entry(self.store, &entry)?;
                 } else {
-                    self.supersede(&mut entry, &mut known, self.stamp(next, None)?, &retained, Self::use_room)?;
+                    self.supersede(&mut entry, &mut existing, self.stamp(next, None)?, &retention, Self::charge_quota)?;
                 }
                 (entry, path, access, above)
             }
@@ -77,87 +77,95 @@ impl Change<'_> {
     }
 
     /// Creates a file. In a versioned bucket, a deleted file of that name is revived with `first` as its next version.
-    fn add_file(&mut self, spot: &Spot, mut first: FileVersion) -> Result<Entry, Stop> {
+    fn add_file(&mut self, vacant: &VacantPath, mut first: FileVersion) -> Result<Entry, RuleError> {
         let size = first.size;
         self.count_link_upload(size)?;
-        self.admit_acl(&mut first.attributes, spot.above.iter().copied())?;
-        let history = rules::history(self.store, spot.above.iter().rev().copied())?;
+        self.admit_acl(&mut first.attributes, vacant.ancestors.iter().copied())?;
+        let history = rules::history(self.store, vacant.ancestors.iter().rev().copied())?;
         if let Some(history) = &history
-            && let Some(mut entry) = rules::deleted_file(self.store, spot)?
+            && let Some(mut entry) = rules::deleted_file(self.store, vacant)?
         {
-            self.check_not_in_handover(&spot.above)?;
-            self.admit_imported(spot.owner, &first, Some(&entry))?;
-            self.make_parents(spot, Span::default())?;
+            self.check_not_in_handover(&vacant.ancestors)?;
+            self.admit_imported(vacant.owner, &first, Some(&entry))?;
+            self.make_parents(vacant, SubtreeSpan::default())?;
             self.drop_properties(&entry)?;
             (entry.properties, entry.posix, entry.created_at) = (None, None, self.wall);
             self.push_version(&mut entry, history, |version| FileVersion { version, ..first })?;
-            self.use_room(spot.owner, size, 0)?;
+            self.charge_quota(vacant.owner, size, 0)?;
             self.revive(&mut entry)?;
             return Ok(entry);
         }
-        self.admit_imported(spot.owner, &first, None)?;
-        self.use_room(spot.owner, size, 1)?;
+        self.admit_imported(vacant.owner, &first, None)?;
+        self.charge_quota(vacant.owner, size, 1)?;
         let first = self.stamp(first, history.as_ref())?;
-        self.create(spot, EntryKind::File(Box::new(File::new(first))))
+        self.create(vacant, EntryKind::File(Box::new(File::new(first))))
     }
 
-    /// Moves a file into, out of or within a versioned bucket: the destination gains a version, and the source is deleted. The
-    /// caller has checked that the user may write to the destination.
+    /// Moves a file into, out of or within a versioned bucket: the destination gains a version, and the source is
+    /// deleted. The caller has checked that the user may write to the destination.
     pub(crate) fn move_by_copy(
         &mut self,
         user: UserId,
-        mut source: Reached,
-        destination: Found,
+        mut source: ResolvedEntry,
+        destination: PathLookup,
         lock: Option<&LockProof>,
         break_locks: bool,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, RuleError> {
         let Some(from) = source.entry.file().cloned() else {
-            return Err(astray(format!("entry {} is moved as a file but is not one", source.entry.file_id)));
+            return Err(inconsistent(format!("entry {} is moved as a file but is not one", source.entry.file_id)));
         };
-        self.name_content(from.current.content_id)?;
+        self.add_content_ref(from.current.content_id)?;
         let (mut entry, path, access) =
             self.place_file(destination, None, user, |version| from.current.copied(version, user))?;
         self.copy_properties(&source.entry, &mut entry)?;
         self.copy_posix(&source.entry, &mut entry)?;
         let is_versioned = rules::history(self.store, source.directories())?.is_some();
         let permanently = !is_versioned && !self.keep_only_history(&mut source.entry, from)?;
-        let how = Deletion { recursive: false, permanently, precondition: None, lock, break_locks };
+        let options = DeleteOptions { recursive: false, permanently, precondition: None, lock, break_locks };
         let detail = "this file is shared with more than 100 users or groups: remove some of the shares first";
-        require(self.delete(user, source, &how)?, RejectionKind::InvalidRequest, detail)?;
+        require(self.delete(user, source, &options)?, RejectionKind::InvalidRequest, detail)?;
         self.stat(&entry, path, access)
     }
 
-    /// Makes the content and properties of `source` the next version of `destination`, and deletes `source`. Both are files of
-    /// one tree, and the caller has checked that the user may update the destination.
+    /// Makes the content and properties of `source` the next version of `destination`, and deletes `source`. Both are
+    /// files of one tree, and the caller has checked that the user may update the destination.
     ///
     /// The content only changes its file, so the owner's usage cannot grow and the quota is not checked.
     pub(crate) fn move_into_version(
         &mut self,
         user: UserId,
-        mut source: Reached,
-        mut destination: Reached,
+        mut source: ResolvedEntry,
+        mut destination: ResolvedEntry,
         lock: Option<&LockProof>,
         break_locks: bool,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, RuleError> {
         let (Some(from), Some(mut to)) = (source.entry.file().cloned(), destination.entry.file().cloned()) else {
-            return Err(astray(format!("entry {} is moved into a version but is not a file", source.entry.file_id)));
+            return Err(inconsistent(format!(
+                "entry {} is moved into a version but is not a file",
+                source.entry.file_id
+            )));
         };
         let next = from.current.copied(id_floor::next_version(self.store, destination.entry.file_id, &to)?, user);
-        self.name_content(next.content_id)?;
+        self.add_content_ref(next.content_id)?;
         self.list_patched(destination.entry.file_id, &next)?;
         self.copy_properties(&source.entry, &mut destination.entry)?;
         let permanently = !self.keep_only_history(&mut source.entry, from)?;
-        self.delete(user, source, &Deletion { recursive: false, permanently, precondition: None, lock, break_locks })?;
-        let retained = self.retained(&destination)?;
-        let count = |change: &mut Self, owner, bytes, files| change.count_room(owner, bytes, files).map_err(Stop::from);
-        self.supersede(&mut destination.entry, &mut to, next, &retained, count)?;
+        self.delete(
+            user,
+            source,
+            &DeleteOptions { recursive: false, permanently, precondition: None, lock, break_locks },
+        )?;
+        let retention = self.retention(&destination)?;
+        let count =
+            |change: &mut Self, owner, bytes, files| change.add_usage(owner, bytes, files).map_err(RuleError::from);
+        self.supersede(&mut destination.entry, &mut to, next, &retention, count)?;
         self.stat(&destination.entry, destination.path, destination.access)
     }
 
-    /// Drops the current version of a file and puts the newest older one in its place, under a new number so that no ETag is
-    /// reused. Returns false, and changes nothing, if there is no history to restore: no older version, or only the empty one
-    /// with which WebDAV clients reserve a name.
-    fn keep_only_history(&mut self, entry: &mut Entry, mut file: File) -> Result<bool, Stop> {
+    /// Drops the current version of a file and puts the newest older one in its place, under a new number so that no
+    /// ETag is reused. Returns false, and changes nothing, if there is no history to restore: no older version, or only
+    /// the empty one with which WebDAV clients reserve a name.
+    fn keep_only_history(&mut self, entry: &mut Entry, mut file: File) -> Result<bool, RuleError> {
         if file.kept == 0 {
             return Ok(false);
         }
@@ -179,23 +187,23 @@ impl Change<'_> {
         Ok(true)
     }
 
-    /// Gives a file a new version and keeps the previous one as its retention allows. `charge` adds the new bytes to the owner's
-    /// usage. Writes the entry's row; the caller writes the content's.
+    /// Gives a file a new version and keeps the previous one as its retention allows. `charge` adds the new bytes to
+    /// the owner's usage. Writes the entry's row; the caller writes the content's.
     pub(super) fn supersede(
         &mut self,
         entry: &mut Entry,
         file: &mut File,
         next: FileVersion,
-        retained: &Retained,
-        charge: impl FnOnce(&mut Self, UserId, u64, u64) -> Result<(), Stop>,
-    ) -> Result<(), Stop> {
+        retention: &EffectiveRetention,
+        charge: impl FnOnce(&mut Self, UserId, u64, u64) -> Result<(), RuleError>,
+    ) -> Result<(), RuleError> {
         let (id, owner, size) = (entry.file_id, entry.owner, next.size);
         self.end_void_lock(entry)?;
         let mut before = std::mem::replace(&mut file.current, next);
         // Without versioning an overwrite withdraws the old content, so enabling versioning later must not expose it.
         before.edit(|attributes| (attributes.acl, attributes.acl_bucket) = (None, None));
-        let (keep, until_ms) = (u64::from(retained.versions_keep), retained.versions_ms);
-        if retained.keeps_versions() {
+        let (keep, until_ms) = (u64::from(retention.versions_keep), retention.versions_ms);
+        if retention.keeps_versions() {
             if file.kept == 0 {
                 file.oldest = before.version;
             }
@@ -222,17 +230,21 @@ impl Change<'_> {
         owner: UserId,
         file: &mut File,
         keep: u64,
-        most: usize,
-    ) -> Result<usize, Stop> {
-        let (mut dropped, mut looks) = (0, 0);
-        while file.kept > keep && dropped < most && looks < most.max(MAX_LOOKS) && file.oldest < file.current.version {
-            looks += 1;
+        limit: usize,
+    ) -> Result<usize, RuleError> {
+        let (mut dropped, mut lookups) = (0, 0);
+        while file.kept > keep
+            && dropped < limit
+            && lookups < limit.max(MAX_LOOKUPS)
+            && file.oldest < file.current.version
+        {
+            lookups += 1;
             if let Some(old) = tables::version(self.store, id, file.oldest)? {
                 self.drop_version(id, owner, file, &old, false)?;
                 dropped += 1;
                 file.oldest = Version(file.oldest.0.saturating_add(1));
-            } else if file.kept <= FEW {
-                let left = tables::versions_below(self.store, id, file.current.version, FEW as usize)?;
+            } else if file.kept <= MAX_SCANNED_VERSIONS {
+                let left = tables::versions_below(self.store, id, file.current.version, MAX_SCANNED_VERSIONS as usize)?;
                 file.oldest = left.last().map_or(file.current.version, |old| old.file.version);
             } else if file.oldest.0 < id_floor::id_floor(self.store)? {
                 file.oldest = self.oldest_version(id, file)?;
@@ -269,14 +281,14 @@ impl Change<'_> {
         id: FileId,
         owner: UserId,
         file: &mut File,
-        most: usize,
-    ) -> Result<usize, Stop> {
-        let dropped = self.drop_versions(id, owner, file, 0, most)?;
+        limit: usize,
+    ) -> Result<usize, RuleError> {
+        let dropped = self.drop_versions(id, owner, file, 0, limit)?;
         if dropped > 0 || file.kept == 0 {
             return Ok(dropped);
         }
         // The gap is too wide to find the oldest versions by number, so scan from the newest.
-        let newest = tables::versions_below(self.store, id, file.current.version, most)?;
+        let newest = tables::versions_below(self.store, id, file.current.version, limit)?;
         // Oldest first, because releasing a version can change the row of the one before it.
         for old in newest.iter().rev() {
             self.drop_version(id, owner, file, old, false)?;
@@ -295,7 +307,7 @@ impl Change<'_> {
         file: &mut File,
         old: &OldVersion,
         bypass_governance: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         self.release_version(id, owner, &old.file, bypass_governance)?;
         Ok(self.unlist_version(id, file, old)?)
     }
@@ -317,12 +329,12 @@ impl Change<'_> {
         owner: UserId,
         version: &FileVersion,
         bypass_governance: bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), RuleError> {
         rules::check_destroy(version, self.clocks(), bypass_governance)?;
         if version.marker {
             return Ok(());
         }
-        self.drop_content(version.content_id)?;
+        self.drop_content_ref(version.content_id)?;
         // The next older version may hold the same bytes, and is charged for them from now on.
         let mut inherited = 0;
         if version.origin() < version.version
@@ -334,7 +346,7 @@ impl Change<'_> {
             older.file.shared -= inherited;
             tables::put_version(self.store, id, &older)?;
         }
-        Ok(self.free_room(owner, version.charged() - inherited, 0)?)
+        Ok(self.subtract_usage(owner, version.charged() - inherited, 0)?)
     }
 
     /// Lists a file for compaction and hashing if its new current version is patched and has no digest.
@@ -354,7 +366,7 @@ impl Change<'_> {
         let Some(old) = tables::version(self.store, id, version)? else { return Ok(()) };
         let Some(mut entry) = tables::entry(self.store, id)? else { return Ok(()) };
         let is_versioned = rules::history(self.store, rules::ancestors(self.store, &entry)?.into_iter())?.is_some();
-        if is_versioned || settle(self.release_version(id, entry.owner, &old.file, false))?.is_err() {
+        if is_versioned || split_rejection(self.release_version(id, entry.owner, &old.file, false))?.is_err() {
             return tables::put_version(self.store, id, &OldVersion::indefinite(old.file, old.made_at));
         }
         let EntryKind::File(file) = &mut entry.kind else { return tables::delete_version(self.store, id, &old) };
@@ -363,25 +375,25 @@ impl Change<'_> {
     }
 
     /// Checks the owner's quota and adds to the usage.
-    pub(crate) fn use_room(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), Stop> {
-        let usage = tables::usage(self.store, self.payer(owner)?)?;
-        rules::check_room(&usage, &self.policy, bytes, files)?;
-        Ok(self.count_room(owner, bytes, files)?)
+    pub(crate) fn charge_quota(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), RuleError> {
+        let usage = tables::usage(self.store, self.quota_owner(owner)?)?;
+        rules::check_quota(&usage, &self.policy, bytes, files)?;
+        Ok(self.add_usage(owner, bytes, files)?)
     }
 
     /// Adds to the owner's usage without checking the quota.
-    pub(crate) fn count_room(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), Fault> {
-        let payer = self.payer(owner)?;
+    pub(crate) fn add_usage(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), Fault> {
+        let payer = self.quota_owner(owner)?;
         let mut usage = tables::usage(self.store, payer)?;
         usage.bytes = usage.bytes.saturating_add(bytes);
         usage.files = usage.files.saturating_add(files);
         tables::put_usage(self.store, payer, &usage)
     }
 
-    pub(crate) fn free_room(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), Fault> {
-        let payer = self.payer(owner)?;
+    pub(crate) fn subtract_usage(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), Fault> {
+        let payer = self.quota_owner(owner)?;
         if payer != owner {
-            self.count_left(owner, files)?;
+            self.subtract_remaining_files(owner, files)?;
         }
         let mut usage = tables::usage(self.store, payer)?;
         usage.bytes = usage.bytes.saturating_sub(bytes);

@@ -1,12 +1,12 @@
 //! Checks the audit log's hash chain.
 
-use super::Report;
+use super::InvariantReport;
 use crate::record::Record;
 use crate::rows::AuditRow;
 use crate::tables::{self, keys};
 use crate::{Fault, Table, audit};
 
-pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
+pub(super) fn check(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     let state = tables::audit_state(report.store)?;
     let (mut number, mut bytes, mut before) = (state.first, 0_u64, None);
     report.each(Table::Audit, |report, _, key, value| {

@@ -1,20 +1,20 @@
 //! The settings, documents and published names of buckets.
 
-use super::Report;
+use super::InvariantReport;
 use crate::record::Record;
 use crate::rows::{Bucket, DocumentKind, PublishedName};
-use crate::stop::settle;
+use crate::rule_error::split_rejection;
 use crate::tables::{self, MAX_BUCKETS, keys};
 use crate::{Fault, FileId, Table, rules};
 
-pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
+pub(super) fn check(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     settings(report)?;
     report.each(Table::BucketDocuments, |report, store, key, value| {
         let (id, document) = tables::read_bucket_document(key, value)?;
         let detail = || format!("bucket {id}: {:?}", document.kind());
         let is_listed = tables::bucket(store, id)?.is_some_and(|row| row.describes(&document));
         report.expect("bucket_documents_match_their_buckets", is_listed, detail);
-        let is_valid = settle(rules::check_bucket_document(&document))?.is_ok();
+        let is_valid = split_rejection(rules::check_bucket_document(&document))?.is_ok();
         report.expect("bucket_documents_are_valid", is_valid, detail);
         Ok(())
     })?;
@@ -23,7 +23,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
 }
 
 /// A row that cannot be decoded is a fault, here as in the command that would read it.
-fn meta(report: &mut Report<'_>) -> Result<(), Fault> {
+fn meta(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     let store = report.store;
     tables::cluster_public_access_block(store)?;
     tables::clock_steps(store)?;
@@ -37,13 +37,13 @@ fn meta(report: &mut Report<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn settings(report: &mut Report<'_>) -> Result<(), Fault> {
+fn settings(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     let mut rows = 0;
     report.each(Table::Buckets, |report, store, key, value| {
         let (id, row) = (FileId(keys::read_u64(key, Table::Buckets)?), Bucket::from_bytes(value)?);
         rows += 1;
         let entry = tables::entry(store, id)?;
-        let verdict = settle(rules::check_stored_bucket(&row, entry.as_ref()))?;
+        let verdict = split_rejection(rules::check_stored_bucket(&row, entry.as_ref()))?;
         report.expect("bucket_settings_are_valid", verdict.is_ok(), || format!("bucket {id}: {row:?}"));
         for kind in DocumentKind::ALL.into_iter().filter(|kind| row.has(*kind)) {
             let exists = tables::bucket_document(store, id, kind)?.is_some();
@@ -59,7 +59,7 @@ fn settings(report: &mut Report<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn names(report: &mut Report<'_>) -> Result<(), Fault> {
+fn names(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     let mut rows = 0;
     report.each(Table::BucketNames, |report, store, key, value| {
         let (name, row) = (String::from_utf8_lossy(key), PublishedName::from_bytes(value)?);

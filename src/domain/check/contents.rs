@@ -2,29 +2,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::refs::Refs;
-use super::{Report, parts};
+use super::refs::RefCountDigest;
+use super::{InvariantReport, parts};
 use crate::record::Record;
-use crate::rows::{Content, ContentState, Extent, Layout, Placement, Tally};
+use crate::rows::{Content, ContentLayout, ContentState, Extent, Placement, ReplicaTally};
 use crate::tables::{self, MAX_COPIES, keys};
 use crate::{ExtentAt, Fault, ReadStore, ServerId, Table, rules};
 
 /// Totals of the copies that extents reference on one server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Named {
-    pub(super) all: Tally,
+pub(super) struct CopyTallies {
+    pub(super) all: ReplicaTally,
     /// The copies that a running recount has already covered.
-    pub(super) recounted: Tally,
+    pub(super) recounted: ReplicaTally,
     /// The totals that will apply once the server confirms its earlier copies.
-    pub(super) confirmed: Tally,
+    pub(super) confirmed: ReplicaTally,
 }
 
-type Held = BTreeMap<ServerId, Named>;
+type TalliesByServer = BTreeMap<ServerId, CopyTallies>;
 
 /// `references` has all references to contents except those of slices.
-pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fault> {
-    let (mut held, mut refs) = (Held::new(), Refs::default());
-    let (mut dead_contents, mut listed) = (Refs::default(), Refs::default());
+pub(super) fn check(
+    report: &mut InvariantReport<'_>,
+    mut references: RefCountDigest,
+) -> Result<TalliesByServer, Fault> {
+    let (mut tallies, mut refs) = (TalliesByServer::new(), RefCountDigest::default());
+    let (mut dead_contents, mut listed) = (RefCountDigest::default(), RefCountDigest::default());
     let mut patch_bytes = BTreeMap::new();
     let restoring = tables::restore(report.store)?.is_some_and(|restore| !restore.done);
     report.each(Table::Contents, |report, store, key, value| {
@@ -37,19 +40,19 @@ pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fa
         }
         let dead = content.refs == 0;
         let open = content.state == ContentState::Open;
-        let shaped = !open || (content.refs == 1 && !matches!(content.layout, Layout::One(_)));
-        report.expect("open_contents_have_one_upload", shaped, || format!("content {id}: {content:?}"));
+        let well_formed = !open || (content.refs == 1 && !matches!(content.layout, ContentLayout::One(_)));
+        report.expect("open_contents_have_one_upload", well_formed, || format!("content {id}: {content:?}"));
         report.expect("what_nothing_names_is_dead", content.is_dead() == dead || restoring, || {
             format!("content {id} has {} references and is {:?}", content.refs, content.state)
         });
         parts::check_part_of(report, store, id, &content)?;
         match &content.layout {
-            Layout::One(extent) => {
+            ContentLayout::One(extent) => {
                 let alive = !content.is_dead();
                 report.expect("small_contents_die_at_once", alive, || format!("content {id} is marked as deleted"));
-                copies(report, store, id.start(), extent, &mut held)
+                copies(report, store, id.start(), extent, &mut tallies)
             }
-            Layout::Many(run) => {
+            ContentLayout::Many(run) => {
                 let (mut extents, mut size, mut from) = (0, 0, 0);
                 loop {
                     let page = tables::extents_of(store, id, from, 64)?;
@@ -57,7 +60,7 @@ pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fa
                         let follows = at.offset == size && (extent.size > 0 || (open && size == 0));
                         let holds = follows || content.is_dead();
                         report.expect("offsets_are_without_gaps", holds, || format!("{at} follows byte {size}"));
-                        copies(report, store, *at, extent, &mut held)?;
+                        copies(report, store, *at, extent, &mut tallies)?;
                         extents += 1;
                         size = at.offset.saturating_add(extent.size);
                         from = at.offset.saturating_add(extent.size.max(1));
@@ -66,28 +69,28 @@ pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fa
                         break;
                     }
                 }
-                let whole = (run.extents, run.size) == (extents, size) || content.is_dead();
-                report.expect("contents_have_their_extents", whole, || format!("content {id}: {run:?}, {extents}"));
+                let complete = (run.extents, run.size) == (extents, size) || content.is_dead();
+                report.expect("contents_have_their_extents", complete, || format!("content {id}: {run:?}, {extents}"));
                 Ok(())
             }
-            Layout::Slices(node) => {
-                node.slices.iter().for_each(|slice| named.add(slice.content_id, 1));
+            ContentLayout::Slices(node) => {
+                node.slices.iter().for_each(|slice| references.add(slice.content_id, 1));
                 report.expect("slices_fit_their_sources", rules::is_valid_node(store, node)?, || {
                     format!("content {id}: {node:?}")
                 });
                 Ok(())
             }
-            Layout::Pieces(pieces) => parts::check_pieces(report, store, id, (&content, pieces)),
+            ContentLayout::Pieces(pieces) => parts::check_pieces(report, store, id, (&content, pieces)),
         }
     })?;
     super::mounts::patch_bytes(report, patch_bytes)?;
-    report.expect("refs_add_up", refs == named, || {
+    report.expect("refs_add_up", refs == references, || {
         "the reference counts of contents are wrong: restore from a backup, or report a bug".to_owned()
     });
     report.each(Table::Extents, |report, store, key, _| {
         let at = keys::read_extent(key, Table::Extents)?;
         let content = tables::content(store, at.content_id)?;
-        let holds = content.is_some_and(|content| matches!(content.layout, Layout::Many(_)));
+        let holds = content.is_some_and(|content| matches!(content.layout, ContentLayout::Many(_)));
         report.expect("extents_are_of_contents", holds, || format!("{at}"));
         Ok(())
     })?;
@@ -121,20 +124,20 @@ pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fa
         report.expect("written_off_extents_are_listed", holds, || format!("{at} is listed as written off"));
         Ok(())
     })?;
-    Ok(held)
+    Ok(tallies)
 }
 
 /// Checks an extent's copies and adds them to `tallies`.
 fn copies(
-    report: &mut Report<'_>,
+    report: &mut InvariantReport<'_>,
     store: &dyn ReadStore,
     at: ExtentAt,
     extent: &Extent,
-    held: &mut Held,
+    tallies: &mut TalliesByServer,
 ) -> Result<(), Fault> {
     let servers: BTreeSet<_> = extent.replicas.iter().map(|replica| replica.server_id).collect();
-    let named = (usize::from(!extent.lost)..=usize::from(MAX_COPIES)).contains(&extent.replicas.len());
-    report.expect("extents_name_one_to_five_copies", named, || format!("{at}: {}", extent.replicas.len()));
+    let count_is_valid = (usize::from(!extent.lost)..=usize::from(MAX_COPIES)).contains(&extent.replicas.len());
+    report.expect("extents_name_one_to_five_copies", count_is_valid, || format!("{at}: {}", extent.replicas.len()));
     report.expect("copies_are_on_distinct_servers", servers.len() == extent.replicas.len(), || {
         format!("{at}: {:?}", extent.replicas)
     });
@@ -153,19 +156,19 @@ fn copies(
         report.expect("replicas_have_placements", placed, || format!("{at} on {server}: {placement:?}"));
         let garbage = tables::garbage(store, server, extent.blob_id, replica.copy_id)?;
         report.expect("no_copy_is_both_named_and_garbage", garbage.is_none(), || format!("{at} on {server}"));
-        let known_as = tables::server(store, server)?;
-        let epoch = known_as.as_ref().map(|at| at.epoch);
+        let server_row = tables::server(store, server)?;
+        let epoch = server_row.as_ref().map(|at| at.epoch);
         let known = epoch.is_some_and(|epoch| (1..=epoch.0).contains(&replica.epoch.0));
         report.expect("replicas_are_on_known_servers", known, || format!("{at}: {replica:?}, epoch {epoch:?}"));
-        let named = held.entry(server).or_default();
-        let stale = known_as.as_ref().is_none_or(|at| at.is_stale(replica.epoch));
-        named.all.step(stale, position, extent.size, true);
-        if let Some(doubt) = known_as.as_ref().and_then(|at| at.doubt) {
-            named.confirmed.step(replica.epoch < doubt.from, position, extent.size, true);
+        let tally = tallies.entry(server).or_default();
+        let stale = server_row.as_ref().is_none_or(|at| at.is_stale(replica.epoch));
+        tally.all.step(stale, position, extent.size, true);
+        if let Some(doubt) = server_row.as_ref().and_then(|at| at.doubt) {
+            tally.confirmed.step(replica.epoch < doubt.from, position, extent.size, true);
         }
-        let through = known_as.and_then(|at| at.recount?.through);
+        let through = server_row.and_then(|at| at.recount?.through);
         if through.is_some_and(|through| extent.blob_id <= through) {
-            named.recounted.step(stale, position, extent.size, true);
+            tally.recounted.step(stale, position, extent.size, true);
         }
     }
     Ok(())

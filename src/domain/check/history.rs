@@ -1,11 +1,11 @@
 //! Deleted names, version ids and object locks.
 
-use super::Report;
-use crate::attributes::Attributes;
-use crate::rows::{DOOMED, Entry, FileVersion};
+use super::InvariantReport;
+use crate::attributes::VersionAttributes;
+use crate::rows::{Entry, FileVersion, REAP_PARENT};
 use crate::{Fault, ReadStore, Version, rules, tables};
 
-pub(super) fn entry(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
+pub(super) fn entry(report: &mut InvariantReport<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     if entry.deleted {
         deleted(report, store, entry)?;
@@ -23,12 +23,13 @@ pub(super) fn entry(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entr
     version(report, store, entry, &file.current)
 }
 
-fn deleted(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
+fn deleted(report: &mut InvariantReport<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     let above = rules::ancestors(store, entry)?;
     // A purged folder has left its bucket, and keeps its deleted names until it is reaped.
     let top = above.last().map(|top| tables::entry(store, *top)).transpose()?.flatten();
-    let versioned = top.is_some_and(|top| top.parent == DOOMED) || rules::history(store, above.into_iter())?.is_some();
+    let versioned =
+        top.is_some_and(|top| top.parent == REAP_PARENT) || rules::history(store, above.into_iter())?.is_some();
     report.expect("deleted_names_are_in_versioned_buckets", versioned, || format!("entry {id}"));
     let live = tables::child(store, entry.parent, &entry.name)?.map(|id| tables::entry(store, id)).transpose()?;
     let unique = live.flatten().is_none_or(|live| live.is_directory() != entry.is_directory());
@@ -40,9 +41,10 @@ fn deleted(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Res
     Ok(())
 }
 
-/// A version with an object lock is in a bucket that enforces it, and so neither in the trash nor waiting for the reaper.
+/// A version with an object lock is in a bucket that enforces it, and so neither in the trash nor waiting for the
+/// reaper.
 pub(super) fn version(
-    report: &mut Report<'_>,
+    report: &mut InvariantReport<'_>,
     store: &dyn ReadStore,
     entry: &Entry,
     version: &FileVersion,
@@ -51,13 +53,13 @@ pub(super) fn version(
 }
 
 fn object_lock(
-    report: &mut Report<'_>,
+    report: &mut InvariantReport<'_>,
     store: &dyn ReadStore,
     entry: &Entry,
-    attributes: Option<&Attributes>,
+    attributes: Option<&VersionAttributes>,
     version: Version,
 ) -> Result<(), Fault> {
-    if !attributes.is_some_and(Attributes::has_object_lock) {
+    if !attributes.is_some_and(VersionAttributes::has_object_lock) {
         return Ok(());
     }
     let history = rules::history(store, rules::ancestors(store, entry)?.into_iter())?;

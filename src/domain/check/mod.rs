@@ -3,6 +3,7 @@
 //! The check is read-only and paged, and keeps only a few numbers per file server, so it handles a snapshot of any
 //! size. Rows that must reference each other are checked from both tables, so that either missing row is detected.
 
+mod accounts;
 mod audit;
 mod buckets;
 mod contents;
@@ -10,7 +11,6 @@ mod groups;
 mod history;
 mod mounts;
 mod parts;
-mod people;
 mod properties;
 mod refs;
 mod retention;
@@ -25,7 +25,7 @@ use super::{Fault, ReadStore, Table};
 
 /// One broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
+pub struct InvariantViolation {
     pub invariant: &'static str,
     /// Which row, and what is wrong with it.
     pub detail: String,
@@ -40,14 +40,14 @@ const PAGE: usize = 1024;
 ///
 /// # Errors
 /// When the storage fails or a row cannot be read at all.
-pub fn check(store: &dyn ReadStore) -> Result<Vec<Violation>, Fault> {
-    let mut report = Report { store, violations: Vec::new() };
+pub fn check(store: &dyn ReadStore) -> Result<Vec<InvariantViolation>, Fault> {
+    let mut report = InvariantReport { store, violations: Vec::new() };
     tree::check(&mut report)?;
-    let mut named = versions::check(&mut report)?;
-    mounts::check(&mut report, &mut named)?;
-    let held = contents::check(&mut report, named)?;
-    servers::check(&mut report, &held)?;
-    people::check(&mut report)?;
+    let mut references = versions::check(&mut report)?;
+    mounts::check(&mut report, &mut references)?;
+    let tallies = contents::check(&mut report, references)?;
+    servers::check(&mut report, &tallies)?;
+    accounts::check(&mut report)?;
     groups::check(&mut report)?;
     audit::check(&mut report)?;
     retention::check(&mut report)?;
@@ -57,16 +57,16 @@ pub fn check(store: &dyn ReadStore) -> Result<Vec<Violation>, Fault> {
     Ok(report.violations)
 }
 
-struct Report<'a> {
+struct InvariantReport<'a> {
     store: &'a dyn ReadStore,
-    violations: Vec<Violation>,
+    violations: Vec<InvariantViolation>,
 }
 
-impl<'a> Report<'a> {
+impl<'a> InvariantReport<'a> {
     /// Records a violation unless `holds` is true.
     fn expect(&mut self, invariant: &'static str, holds: bool, detail: impl FnOnce() -> String) {
         if !holds && self.violations.len() < MAX_VIOLATIONS {
-            self.violations.push(Violation { invariant, detail: detail() });
+            self.violations.push(InvariantViolation { invariant, detail: detail() });
         }
     }
 

@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use super::Report;
-use super::refs::Refs;
+use super::InvariantReport;
+use super::refs::RefCountDigest;
 use crate::record::Record;
-use crate::rows::{Draft, Event, Feed, Lease, Notifications, PatchedFile, RangeLocks, Usage};
-use crate::tables::{self, Ending, keys};
+use crate::rows::{Draft, Feed, FeedEvent, Lease, Notifications, PatchedFile, RangeLocks, Usage};
+use crate::tables::{self, ExpiryTarget, keys};
 use crate::{ClusterTime, ContentId, Fault, ReadStore, Table, UserId};
 
 /// Adds the references of drafts to `refs`.
-pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Fault> {
+pub(super) fn check(report: &mut InvariantReport<'_>, refs: &mut RefCountDigest) -> Result<(), Fault> {
     report.each(Table::Drafts, |report, store, key, value| {
         let ((user, id), draft) = (keys::read_pair(key, Table::Drafts)?, Draft::from_bytes(value)?);
         refs.add(draft.content_id, 1);
         let content = tables::content(store, draft.content_id)?;
         let is_live = content.is_some_and(|content| !content.is_dead() && content.size() == draft.size);
         report.expect("drafts_name_live_contents", is_live, || format!("draft {id}: {draft:?}"));
-        let ends = ends(store, draft.expires_at, &Ending::Draft(UserId(user), id))?;
+        let ends = ends(store, draft.expires_at, &ExpiryTarget::Draft(UserId(user), id))?;
         report.expect("drafts_end", ends, || format!("draft {id}"));
         Ok(())
     })?;
@@ -29,7 +29,7 @@ pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Faul
 }
 
 /// `sums` has the sizes of the contents that count for each user. The removal of an account discards its count.
-pub(super) fn patch_bytes(report: &mut Report<'_>, mut sums: BTreeMap<UserId, i128>) -> Result<(), Fault> {
+pub(super) fn patch_bytes(report: &mut InvariantReport<'_>, mut sums: BTreeMap<UserId, i128>) -> Result<(), Fault> {
     report.each(Table::Usage, |_, _, key, value| {
         let user = UserId(keys::read_u64(key, Table::Usage)?);
         *sums.entry(user).or_default() -= i128::from(Usage::from_bytes(value)?.patch_bytes);
@@ -43,17 +43,17 @@ pub(super) fn patch_bytes(report: &mut Report<'_>, mut sums: BTreeMap<UserId, i1
     Ok(())
 }
 
-fn ends(store: &dyn ReadStore, at: ClusterTime, ending: &Ending) -> Result<bool, Fault> {
+fn ends(store: &dyn ReadStore, at: ClusterTime, ending: &ExpiryTarget) -> Result<bool, Fault> {
     Ok(store.get(Table::Expiries, &keys::expiry(at, ending))?.is_some())
 }
 
-fn leases(report: &mut Report<'_>) -> Result<(), Fault> {
+fn leases(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     let pair = |lease, file| ContentId(u128::from_be_bytes(keys::pair(lease, file)));
-    let (mut listed, mut held) = (Refs::default(), Refs::default());
+    let (mut listed, mut held) = (RefCountDigest::default(), RefCountDigest::default());
     report.each(Table::Leases, |report, store, key, value| {
         let ((user, id), lease) = (keys::read_pair(key, Table::Leases)?, Lease::from_bytes(value)?);
         lease.files.iter().for_each(|file| listed.add(pair(id, file.0), 1));
-        let ends = ends(store, lease.expires_at, &Ending::Lease(UserId(user), id))?;
+        let ends = ends(store, lease.expires_at, &ExpiryTarget::Lease(UserId(user), id))?;
         report.expect("leases_end", ends, || format!("lease {id}"));
         Ok(())
     })?;
@@ -70,18 +70,19 @@ fn leases(report: &mut Report<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn feeds(report: &mut Report<'_>) -> Result<(), Fault> {
+fn feeds(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     let (mut feeds, mut recorded, mut found) = (0, (0, 0), (0, 0));
     report.each(Table::Feeds, |report, store, key, value| {
         let (owner, feed) = (UserId(keys::read_u64(key, Table::Feeds)?), Feed::from_bytes(value)?);
         feeds += 1;
         recorded = (recorded.0 + u128::from(feed.next.wrapping_sub(feed.first)), recorded.1 + u128::from(feed.bytes));
-        report.expect("feeds_end", ends(store, feed.expires_at, &Ending::Feed(owner))?, || format!("user {owner}"));
+        report
+            .expect("feeds_end", ends(store, feed.expires_at, &ExpiryTarget::Feed(owner))?, || format!("user {owner}"));
         Ok(())
     })?;
     report.each(Table::Events, |report, store, key, value| {
         let (owner, number) = keys::read_pair(key, Table::Events)?;
-        Event::from_bytes(value)?;
+        FeedEvent::from_bytes(value)?;
         found = (found.0 + 1, found.1 + value.len() as u128);
         let is_listed =
             tables::feed(store, UserId(owner))?.is_some_and(|feed| (feed.first..feed.next).contains(&number));

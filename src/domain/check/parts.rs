@@ -1,9 +1,9 @@
 //! Parts of uploads, and contents that are made of pieces.
 
-use super::Report;
-use super::refs::Refs;
+use super::InvariantReport;
+use super::refs::RefCountDigest;
 use crate::record::Record;
-use crate::rows::{Content, ContentState, Layout, Part, Parts, Piece, Pieces};
+use crate::rows::{Content, ContentLayout, ContentState, MultipartState, Part, Piece, PieceTotals};
 use crate::tables::{self, keys};
 use crate::{ContentId, Fault, ReadStore, Table};
 
@@ -11,22 +11,23 @@ use crate::{ContentId, Fault, ReadStore, Table};
 const PAGE: usize = 256;
 
 /// Checks parts and pieces, and adds their references to `refs`.
-pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Fault> {
+pub(super) fn check(report: &mut InvariantReport<'_>, refs: &mut RefCountDigest) -> Result<(), Fault> {
     report.each(Table::Parts, |report, store, key, value| {
         let (upload, number) = keys::read_part(key)?;
         let part = Part::from_bytes(value)?;
         refs.add(part.content_id, 1);
-        let whole = tables::content(store, upload)?;
+        let parent = tables::content(store, upload)?;
         // The parts of an ended upload remain until the reaper removes them.
-        let holds =
-            whole.is_some_and(|whole| whole.state != ContentState::Sealed && matches!(whole.layout, Layout::Pieces(_)));
+        let holds = parent.is_some_and(|parent| {
+            parent.state != ContentState::Sealed && matches!(parent.layout, ContentLayout::Pieces(_))
+        });
         report.expect("parts_are_of_uploads", holds, || format!("part {number} of {upload}"));
-        let told = (part.size, Some(part.sha256));
+        let recorded = (part.size, Some(part.sha256));
         let content = tables::content(store, part.content_id)?;
         let same = content.as_ref().is_some_and(|content| {
             content.part_of == Some(upload)
                 && content.state == ContentState::Sealed
-                && (content.size(), content.sha256()) == told
+                && (content.size(), content.sha256()) == recorded
         });
         report.expect("parts_are_their_contents", same, || format!("part {number} of {upload}: {part:?}, {content:?}"));
         Ok(())
@@ -35,12 +36,12 @@ pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Faul
         let at = keys::read_extent(key, Table::Pieces)?;
         let piece = Piece::from_bytes(value)?;
         refs.add(piece.content_id, 1);
-        let whole = tables::content(store, at.content_id)?;
-        let holds = whole.is_some_and(|whole| matches!(whole.layout, Layout::Pieces(_)));
+        let parent = tables::content(store, at.content_id)?;
+        let holds = parent.is_some_and(|parent| matches!(parent.layout, ContentLayout::Pieces(_)));
         report.expect("pieces_are_of_contents", holds, || format!("{at}"));
         let content = tables::content(store, piece.content_id)?;
         let flat = content.as_ref().is_some_and(|content| {
-            !matches!(content.layout, Layout::Pieces(_))
+            !matches!(content.layout, ContentLayout::Pieces(_))
                 && (content.state, content.size()) == (ContentState::Sealed, piece.size)
                 && content.part_of == Some(at.content_id)
         });
@@ -51,17 +52,17 @@ pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Faul
 
 /// Checks that a content's pieces are contiguous and match its recorded totals.
 pub(super) fn check_pieces(
-    report: &mut Report<'_>,
+    report: &mut InvariantReport<'_>,
     store: &dyn ReadStore,
     id: ContentId,
-    (content, told): (&Content, &Pieces),
+    (content, recorded): (&Content, &PieceTotals),
 ) -> Result<(), Fault> {
-    let mut found = Pieces::default();
+    let mut found = PieceTotals::default();
     let mut from = 0;
     loop {
         let page = tables::pieces_of(store, id, from, PAGE)?;
         for (at, piece) in &page {
-            let follows = at.offset == found.size && (piece.size > 0 || told.pieces == 1);
+            let follows = at.offset == found.size && (piece.size > 0 || recorded.pieces == 1);
             report.expect("pieces_are_without_gaps", follows || content.is_dead(), || format!("{at} at {found:?}"));
             found.pieces += 1;
             found.size = at.offset.saturating_add(piece.size);
@@ -72,14 +73,14 @@ pub(super) fn check_pieces(
             break;
         }
     }
-    let whole = found == *told || content.is_dead();
-    report.expect("contents_have_their_pieces", whole, || format!("content {id}: {told:?}, {found:?}"));
+    let complete = found == *recorded || content.is_dead();
+    report.expect("contents_have_their_pieces", complete, || format!("content {id}: {recorded:?}, {found:?}"));
     Ok(())
 }
 
 /// Checks that a part has one reference, from its upload or from the completed content.
 pub(super) fn check_part_of(
-    report: &mut Report<'_>,
+    report: &mut InvariantReport<'_>,
     store: &dyn ReadStore,
     id: ContentId,
     content: &Content,
@@ -87,23 +88,23 @@ pub(super) fn check_part_of(
     let Some(upload) = content.part_of else { return Ok(()) };
     let once = content.refs == u64::from(!content.is_dead());
     report.expect("parts_are_named_once", once, || format!("content {id}: {content:?}"));
-    let flat = !matches!(content.layout, Layout::Pieces(_)) && content.state != ContentState::Open;
-    let whole = content.is_dead() || tables::content(store, upload)?.is_some();
-    report.expect("parts_are_of_something", flat && whole, || format!("content {id}: {content:?}"));
+    let flat = !matches!(content.layout, ContentLayout::Pieces(_)) && content.state != ContentState::Open;
+    let has_parent = content.is_dead() || tables::content(store, upload)?.is_some();
+    report.expect("parts_are_of_something", flat && has_parent, || format!("content {id}: {content:?}"));
     Ok(())
 }
 
 /// Checks an upload's parts and pieces against its recorded totals. Returns their size in bytes.
 pub(super) fn check_upload(
-    report: &mut Report<'_>,
+    report: &mut InvariantReport<'_>,
     store: &dyn ReadStore,
     id: ContentId,
-    told: &Parts,
+    recorded: &MultipartState,
     content: Option<&Content>,
 ) -> Result<u64, Fault> {
     let pieces = match content.map(|content| content.layout.clone()) {
-        Some(Layout::Pieces(pieces)) => pieces,
-        _ => Pieces::default(),
+        Some(ContentLayout::Pieces(pieces)) => pieces,
+        _ => PieceTotals::default(),
     };
     let (mut count, mut bytes, mut after) = (0, pieces.size, 0);
     loop {
@@ -113,12 +114,12 @@ pub(super) fn check_upload(
         count += page.len() as u64;
         bytes = page.iter().fold(bytes, |sum, (_, part)| sum.saturating_add(part.size));
     }
-    let adds_up = (count, bytes) == (told.count, told.bytes);
-    report.expect("parts_add_up", adds_up, || format!("upload {id}: {told:?}, and {count} of {bytes} bytes"));
-    let within = match told.completing {
+    let adds_up = (count, bytes) == (recorded.count, recorded.bytes);
+    report.expect("parts_add_up", adds_up, || format!("upload {id}: {recorded:?}, and {count} of {bytes} bytes"));
+    let within = match recorded.completing {
         Some(known) => pieces.pieces <= known.pieces && pieces.size <= known.size,
-        None => pieces == Pieces::default(),
+        None => pieces == PieceTotals::default(),
     };
-    report.expect("pieces_are_of_a_completion", within, || format!("upload {id}: {told:?}, {pieces:?}"));
+    report.expect("pieces_are_of_a_completion", within, || format!("upload {id}: {recorded:?}, {pieces:?}"));
     Ok(bytes)
 }

@@ -1,33 +1,33 @@
 //! Properties.
 
-use super::Report;
+use super::InvariantReport;
 use crate::record::Record;
-use crate::rows::{Entry, PropertySum};
-use crate::stop::settle;
+use crate::rows::{Entry, PropertyTotals};
+use crate::rule_error::split_rejection;
 use crate::tables::{self, keys};
 use crate::{Fault, Table, rules};
 
-pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
+pub(super) fn check(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     report.each(Table::Properties, |report, store, key, _| {
         let (id, name) = keys::read_property(key)?;
         // The pass over entries below skips those without property totals, and would miss these rows.
         let counted = tables::entry(store, id)?.is_some_and(|entry| entry.properties.is_some());
         report.expect("properties_are_of_entries", counted, || format!("entry {id}: property {name:?}"));
-        let valid = settle(rules::check_property_name(&name))?.is_ok();
+        let valid = split_rejection(rules::check_property_name(&name))?.is_ok();
         report.expect("properties_have_names", valid, || format!("entry {id}: property {name:?}"));
         Ok(())
     })?;
     report.each(Table::Entries, |report, store, _, value| {
         let entry = Entry::from_bytes(value)?;
-        let Some(kept) = entry.properties else { return Ok(()) };
-        let mut sum = PropertySum::default();
+        let Some(recorded) = entry.properties else { return Ok(()) };
+        let mut sum = PropertyTotals::default();
         for property in tables::properties(store, entry.file_id)? {
             sum.add(&property.name, &property.value);
         }
-        report.expect("properties_are_counted", sum.kept() == Some(kept), || {
-            format!("entry {}: {kept:?}, and there are {sum:?}", entry.file_id)
+        report.expect("properties_are_counted", sum.stored() == Some(recorded), || {
+            format!("entry {}: {recorded:?}, and there are {sum:?}", entry.file_id)
         });
-        let bounded = settle(rules::check_property_sum(&sum))?.is_ok();
+        let bounded = split_rejection(rules::check_property_sum(&sum))?.is_ok();
         report.expect("properties_are_bounded", bounded, || format!("entry {}: {sum:?}", entry.file_id));
         Ok(())
     })

@@ -5,9 +5,9 @@ use crate::ContentId;
 /// The sum of hashed content ids, each weighted by its reference count. Hashing keeps a reference to one content from
 /// compensating for another. A map of all contents would not fit into memory.
 #[derive(Default, PartialEq, Eq)]
-pub(super) struct Refs(u128);
+pub(super) struct RefCountDigest(u128);
 
-impl Refs {
+impl RefCountDigest {
     pub(super) fn add(&mut self, id: ContentId, times: u64) {
         self.0 = self.0.wrapping_add(mix(id.0).wrapping_mul(u128::from(times)));
     }

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Report;
-use super::contents::Named;
+use super::InvariantReport;
+use super::contents::CopyTallies;
 use crate::record::Record;
-use crate::rows::{Garbage, MemberKey, Server, ServerState};
-use crate::tables::{self, Counter, MAX_COPIES, keys};
+use crate::rows::{GarbageRow, MemberKey, Server, ServerState};
+use crate::tables::{self, IdCounter, MAX_COPIES, keys};
 use crate::{Fault, ServerId, Table};
 
-pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -> Result<(), Fault> {
-    let next = Counter::Server.peek(report.store)?;
+pub(super) fn check(report: &mut InvariantReport<'_>, tallies: &BTreeMap<ServerId, CopyTallies>) -> Result<(), Fault> {
+    let next = IdCounter::Server.peek(report.store)?;
     let ring = tables::ring(report.store)?;
     let (mut uuids, mut tokens) = (BTreeSet::new(), BTreeSet::new());
     let mut in_ring = BTreeSet::new();
@@ -22,7 +22,7 @@ pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -
         report.expect("server_ids_are_below_the_next", (1..next).contains(&id.0), || format!("{id}, next {next}"));
         report.expect("server_uuids_are_unique", uuids.insert(server.uuid), || format!("server {id}: {}", server.uuid));
         let counted = server.tally();
-        let Named { all, recounted, confirmed } = held.get(&id).copied().unwrap_or_default();
+        let CopyTallies { all, recounted, confirmed } = tallies.get(&id).copied().unwrap_or_default();
         report.expect("server_counters_are_exact", counted == all || server.recount.is_some(), || {
             format!("server {id} counts {counted:?}, but the records give {all:?}")
         });
@@ -30,9 +30,9 @@ pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -
         report.expect("recounts_are_exact", exact, || {
             format!("server {id} has recounted {:?}, but the records give {recounted:?} so far", server.recount)
         });
-        let doubted = server.doubt.and_then(|doubt| doubt.tally);
-        report.expect("what_is_in_doubt_is_counted", doubted.is_none_or(|tally| tally == confirmed), || {
-            format!("server {id} has the unconfirmed count {doubted:?}, but the records give {confirmed:?}")
+        let unconfirmed = server.doubt.and_then(|doubt| doubt.tally);
+        report.expect("what_is_in_doubt_is_counted", unconfirmed.is_none_or(|tally| tally == confirmed), || {
+            format!("server {id} has the unconfirmed count {unconfirmed:?}, but the records give {confirmed:?}")
         });
         eligible += u64::from(server.is_eligible());
         let dated = server.down_since.is_some() == (server.state == ServerState::Down);
@@ -44,9 +44,9 @@ pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -
     })?;
     let exact = ring.len() == in_ring.len() && ring.iter().copied().collect::<BTreeSet<_>>() == in_ring;
     report.expect("ring_is_who_is_up_and_not_draining", exact, || format!("ring {ring:?}, up {in_ring:?}"));
-    let kept = tables::kept_eligible(report.store)?;
-    report.expect("eligible_servers_are_counted", kept.is_none_or(|kept| kept == eligible), || {
-        format!("{kept:?} file servers are recorded as accepting files, but {eligible} do")
+    let recorded = tables::stored_eligible(report.store)?;
+    report.expect("eligible_servers_are_counted", recorded.is_none_or(|recorded| recorded == eligible), || {
+        format!("{recorded:?} file servers are recorded as accepting files, but {eligible} do")
     });
     report.expect("ring_is_in_order", ring.is_sorted(), || format!("ring {ring:?}"));
 
@@ -63,14 +63,14 @@ pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -
     report.each(Table::Repairs, |report, store, key, _| {
         let (copies, at) = key.split_first().ok_or_else(|| Fault("a repair's key is empty".to_owned()))?;
         let at = keys::read_extent(at, Table::Repairs)?;
-        let owed = tables::extent(store, at)?.and_then(|extent| extent.owed);
-        let holds = *copies <= MAX_COPIES && owed == Some(u32::from(*copies));
+        let pending = tables::extent(store, at)?.and_then(|extent| extent.owed);
+        let holds = *copies <= MAX_COPIES && pending == Some(u32::from(*copies));
         report.expect("repairs_are_owed_to_extents", holds, || format!("repair of {at} with {copies} copies"));
         Ok(())
     })?;
     report.each(Table::Garbage, |report, _, key, value| {
         let (server, blob, copy) = keys::read_garbage(key)?;
-        let row = Garbage::from_bytes(value)?;
+        let row = GarbageRow::from_bytes(value)?;
         let past = row.since <= now && row.deleted_at.is_none_or(|at| row.since <= at && at <= now);
         report.expect("garbage_is_of_the_past", past, || format!("copy {copy} of {blob} on {server}: {row:?}"));
         Ok(())

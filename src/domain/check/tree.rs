@@ -1,16 +1,18 @@
 //! Entries and names.
 
-use super::refs::Refs;
-use super::{Report, history};
+use super::refs::RefCountDigest;
+use super::{InvariantReport, history};
 use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
 use crate::record::Record;
-use crate::rows::{BIN, Children, DOOMED, Entry, EntryKind, FIRST_FILE_ID, NO_PARENT, Number, Span};
-use crate::tables::{self, Counter, keys};
+use crate::rows::{
+    ChildCounts, Entry, EntryKind, FIRST_FILE_ID, NO_PARENT, NumberRow, REAP_PARENT, SubtreeSpan, TRASH_PARENT,
+};
+use crate::tables::{self, IdCounter, keys};
 use crate::{ContentId, Fault, FileId, FilePath, ReadStore, Table, UserId};
 
-pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
-    let next = Counter::File.peek(report.store)?;
-    let mut subdirectories = Refs::default();
+pub(super) fn check(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
+    let next = IdCounter::File.peek(report.store)?;
+    let mut subdirectories = RefCountDigest::default();
     report.each(Table::Entries, |report, store, key, value| {
         let entry = Entry::from_bytes(value)?;
         let id = entry.file_id;
@@ -31,12 +33,12 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
             subdirectories.add(ContentId(entry.parent.0.into()), 1);
         }
         history::entry(report, store, &entry)?;
-        place(report, store, &entry)
+        check_position(report, store, &entry)
     })?;
     for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         report.each(table, |report, store, key, value| {
             let (parent, name) = keys::read_name(key)?;
-            let id = FileId(Number::from_bytes(value)?.0);
+            let id = FileId(NumberRow::from_bytes(value)?.0);
             let entry = tables::entry(store, id)?;
             let deleted = table == Table::DeletedNames;
             let holds = entry.is_some_and(|entry| entry.deleted == deleted && tables::name_key(&entry) == key);
@@ -47,35 +49,37 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     children(report, &subdirectories)
 }
 
-/// Each name is in the right table, and the counts of each directory are right. `subdirectories` has those found, by parent.
-fn children(report: &mut Report<'_>, subdirectories: &Refs) -> Result<(), Fault> {
+/// Each name is in the right table, and the counts of each directory are right. `subdirectories` has those found, by
+/// parent.
+fn children(report: &mut InvariantReport<'_>, subdirectories: &RefCountDigest) -> Result<(), Fault> {
     for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         let mut found: Option<(FileId, u64)> = None;
         report.each(table, |report, store, key, value| {
             let (parent, name) = keys::read_name(key)?;
-            let id = FileId(Number::from_bytes(value)?.0);
-            let leads = tables::entry(store, id)?.map(|entry| tables::is_filled(store, &entry)).transpose()?;
+            let id = FileId(NumberRow::from_bytes(value)?.0);
+            let is_filled = tables::entry(store, id)?.map(|entry| tables::leads_to_file(store, &entry)).transpose()?;
             let named = table == Table::Names;
-            let out = parent == DOOMED || parent == BIN;
-            let holds = table == Table::DeletedNames || leads.is_none_or(|leads| leads == named || out && named);
+            let is_deleted = parent == REAP_PARENT || parent == TRASH_PARENT;
+            let holds = table == Table::DeletedNames
+                || is_filled.is_none_or(|is_filled| is_filled == named || is_deleted && named);
             report.expect("names_are_where_they_lead", holds, || format!("name {name:?} in {parent} refers to {id}"));
             match &mut found {
                 Some((directory, count)) if *directory == parent => *count += 1,
                 _ => {
-                    counted(report, table, found)?;
+                    check_child_count(report, table, found)?;
                     found = Some((parent, 1));
                 }
             }
             Ok(())
         })?;
-        counted(report, table, found)?;
+        check_child_count(report, table, found)?;
     }
-    let mut recorded = Refs::default();
+    let mut recorded = RefCountDigest::default();
     report.each(Table::Children, |report, store, key, value| {
-        let Children { all, filled, deleted, directories } = Children::from_bytes(value)?;
+        let ChildCounts { all, with_files: filled, deleted, directories } = ChildCounts::from_bytes(value)?;
         recorded.add(ContentId(keys::read_u64(key, Table::Children)?.into()), directories.unwrap_or(0));
         let any = |table| Ok::<_, Fault>(!store.scan(table, key, keys::end_of(key).as_deref(), 1)?.is_empty());
-        let trash = key == keys::entry(DOOMED) || key == keys::entry(BIN);
+        let trash = key == keys::entry(REAP_PARENT) || key == keys::entry(TRASH_PARENT);
         let holds = (all > 0 || deleted > 0)
             && any(Table::Names)? == (filled > 0 || trash)
             && any(Table::Bare)? == (all > filled && !trash)
@@ -88,21 +92,25 @@ fn children(report: &mut Report<'_>, subdirectories: &Refs) -> Result<(), Fault>
     Ok(())
 }
 
-fn counted(report: &mut Report<'_>, table: Table, found: Option<(FileId, u64)>) -> Result<(), Fault> {
+fn check_child_count(
+    report: &mut InvariantReport<'_>,
+    table: Table,
+    found: Option<(FileId, u64)>,
+) -> Result<(), Fault> {
     let Some((directory, found)) = found else { return Ok(()) };
-    let Children { all, filled, deleted, .. } = tables::number_of_children(report.store, directory)?;
-    let kept = match table {
-        Table::Names if directory != DOOMED && directory != BIN => filled,
+    let ChildCounts { all, with_files: filled, deleted, .. } = tables::number_of_children(report.store, directory)?;
+    let recorded = match table {
+        Table::Names if directory != REAP_PARENT && directory != TRASH_PARENT => filled,
         Table::Names => all,
         Table::DeletedNames => deleted,
         _ => all.saturating_sub(filled),
     };
-    report.expect("children_are_counted", kept == found, || format!("directory {directory}: {kept}, {found}"));
+    report.expect("children_are_counted", recorded == found, || format!("directory {directory}: {recorded}, {found}"));
     Ok(())
 }
 
 /// Checks an entry's name and its relation to its parent.
-fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
+fn check_position(report: &mut InvariantReport<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     if entry.parent == NO_PARENT {
         let user = tables::user(store, entry.owner)?;
@@ -117,15 +125,15 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
     };
     report
         .expect("entries_have_their_names", named == Some(id), || format!("entry {id}: its name refers to {named:?}"));
-    if entry.parent == DOOMED {
-        let holds = entry.name == keys::doomed_name(id);
+    if entry.parent == REAP_PARENT {
+        let holds = entry.name == keys::reap_name(id);
         report.expect("doomed_names_are_ids", holds, || {
             format!("entry {id} is marked for deletion and named {:?}", entry.name)
         });
         return Ok(());
     }
-    if entry.parent == BIN {
-        let row = match keys::read_binned_name(&entry.name, id) {
+    if entry.parent == TRASH_PARENT {
+        let row = match keys::read_trash_name(&entry.name, id) {
             Some(deleted_at) => tables::trashed(store, entry.owner, deleted_at, id)?,
             None => None,
         };
@@ -136,24 +144,24 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
     report.expect("names_are_valid", valid, || format!("entry {id} is named {:?}", entry.name));
 
     let parent = tables::entry(store, entry.parent)?;
-    let extent = parent.as_ref().and_then(|parent| match parent.kind {
-        EntryKind::Directory(extent) => Some(extent),
+    let span = parent.as_ref().and_then(|parent| match parent.kind {
+        EntryKind::Directory(span) => Some(span),
         EntryKind::File(_) => None,
     });
-    report.expect("parents_are_directories", extent.is_some(), || format!("entry {id} is in {}", entry.parent));
+    report.expect("parents_are_directories", span.is_some(), || format!("entry {id} is in {}", entry.parent));
     let same = match parent {
         Some(parent) if parent.owner != entry.owner => {
-            hands_over(store, parent.owner, entry.owner)? || hands_over(store, entry.owner, parent.owner)?
+            is_handover(store, parent.owner, entry.owner)? || is_handover(store, entry.owner, parent.owner)?
         }
         _ => true,
     };
     report.expect("trees_have_one_owner", same, || format!("entry {id} is in another user's tree"));
     let own = match &entry.kind {
-        EntryKind::Directory(extent) => *extent,
-        EntryKind::File(_) => Span::default(),
+        EntryKind::Directory(span) => *span,
+        EntryKind::File(_) => SubtreeSpan::default(),
     };
-    let covered = extent.is_none_or(|extent| {
-        extent.components > own.components && extent.bytes as usize > own.bytes as usize + entry.name.len()
+    let covered = span.is_none_or(|span| {
+        span.components > own.components && span.bytes as usize > own.bytes as usize + entry.name.len()
     });
     report.expect("extents_cover_what_is_below", covered, || {
         format!("entry {id} exceeds the depth or path length recorded for its parent")
@@ -162,7 +170,7 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
 }
 
 /// Whether `to` is inheriting the entries of `from`, or `from` is already removed and its entries await reaping.
-fn hands_over(store: &dyn ReadStore, from: UserId, to: UserId) -> Result<bool, Fault> {
+fn is_handover(store: &dyn ReadStore, from: UserId, to: UserId) -> Result<bool, Fault> {
     Ok(match tables::removal(store, from)? {
         Some(removal) => removal.heir == to,
         None => tables::user(store, from)?.is_none(),
@@ -170,23 +178,23 @@ fn hands_over(store: &dyn ReadStore, from: UserId, to: UserId) -> Result<bool, F
 }
 
 /// Checks the chain of parents up to a root, the trash or `REAP_PARENT`.
-fn ancestors(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
+fn ancestors(report: &mut InvariantReport<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     let (mut components, mut bytes) = (1, 1 + entry.name.len());
     let mut parent = entry.parent;
-    while parent != NO_PARENT && parent != DOOMED && parent != BIN {
-        let Some(above) = tables::entry(store, parent)? else { return Ok(()) };
-        if above.parent != NO_PARENT && above.parent != DOOMED && above.parent != BIN {
+    while parent != NO_PARENT && parent != REAP_PARENT && parent != TRASH_PARENT {
+        let Some(ancestor) = tables::entry(store, parent)? else { return Ok(()) };
+        if ancestor.parent != NO_PARENT && ancestor.parent != REAP_PARENT && ancestor.parent != TRASH_PARENT {
             components += 1;
-            bytes += 1 + above.name.len();
+            bytes += 1 + ancestor.name.len();
         }
         if components > MAX_COMPONENTS {
             break;
         }
-        parent = above.parent;
+        parent = ancestor.parent;
     }
     if parent == NO_PARENT {
-        let Children { all, deleted, .. } = tables::number_of_children(store, id)?;
+        let ChildCounts { all, deleted, .. } = tables::number_of_children(store, id)?;
         let holds = !entry.implicit || entry.is_directory() && if entry.deleted { deleted > 0 } else { all > 0 };
         report.expect("implicit_directories_have_something_in_them", holds, || format!("entry {id}"));
     }

@@ -1,18 +1,18 @@
 //! Checks current and old versions, the trash and each owner's usage.
 
-use super::refs::Refs;
-use super::uploads::{Sum, Sums, payer};
-use super::{Report, history, uploads};
-use crate::attributes::Attributes;
+use super::refs::RefCountDigest;
+use super::uploads::{UsageByUser, UsageTotals, quota_owner};
+use super::{InvariantReport, history, uploads};
+use crate::attributes::VersionAttributes;
 use crate::record::Record;
-use crate::rows::{BIN, Entry, FileVersion, OldVersion, Trashed, Usage};
-use crate::stop::settle;
-use crate::tables::{self, Ending, keys};
+use crate::rows::{Entry, FileVersion, OldVersion, TRASH_PARENT, TrashedEntry, Usage};
+use crate::rule_error::split_rejection;
+use crate::tables::{self, ExpiryTarget, keys};
 use crate::{Fault, FileId, ReadStore, Table, UserId, Version, rules};
 
 /// Returns the references to contents that were found.
-pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
-    let (mut refs, mut sums) = (Refs::default(), Sums::new());
+pub(super) fn check(report: &mut InvariantReport<'_>) -> Result<RefCountDigest, Fault> {
+    let (mut refs, mut sums) = (RefCountDigest::default(), UsageByUser::new());
     report.each(Table::Entries, |report, store, _, value| {
         let entry = Entry::from_bytes(value)?;
         report.expect("posix_attributes_are_valid", entry.has_valid_posix(), || format!("entry {}", entry.file_id));
@@ -20,20 +20,20 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         report.expect("current_versions_count_in_full", file.current.shared == 0, || format!("file {}", entry.file_id));
         version(report, store, entry.file_id, &file.current)?;
         refs.add(file.current.content_id, u64::from(!file.current.marker));
-        let sum = sums.entry(payer(store, entry.owner)?).or_default();
+        let sum = sums.entry(quota_owner(store, entry.owner)?).or_default();
         sum.bytes = sum.bytes.saturating_add(file.current.size);
         sum.files += 1;
-        let (mut kept, mut below) = (0, file.current.version);
+        let (mut retained, mut below) = (0, file.current.version);
         loop {
             let page = tables::versions_below(store, entry.file_id, below, 64)?;
             let Some(last) = page.last() else { break };
-            (kept, below) = (kept + page.len() as u64, last.file.version);
+            (retained, below) = (retained + page.len() as u64, last.file.version);
         }
-        let oldest = if kept == 0 { Version(0) } else { below };
-        let counted = kept == file.kept && (file.oldest <= oldest) && (kept > 0) == (file.oldest != Version(0));
+        let oldest = if retained == 0 { Version(0) } else { below };
+        let counted = retained == file.kept && (file.oldest <= oldest) && (retained > 0) == (file.oldest != Version(0));
         report.expect("old_versions_are_counted", counted, || {
             format!(
-                "file {} records {} versions from {}, but has {kept} from {oldest}",
+                "file {} records {} versions from {}, but has {retained} from {oldest}",
                 entry.file_id, file.kept, file.oldest
             )
         });
@@ -51,10 +51,10 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         });
         if let Some(entry) = entry {
             history::version(report, store, &entry, &old.file)?;
-            let sum = sums.entry(payer(store, entry.owner)?).or_default();
+            let sum = sums.entry(quota_owner(store, entry.owner)?).or_default();
             sum.bytes = sum.bytes.saturating_add(old.file.charged());
         }
-        let ends = store.get(Table::Expiries, &keys::expiry(old.until, &Ending::Version(id, number)))?.is_some();
+        let ends = store.get(Table::Expiries, &keys::expiry(old.until, &ExpiryTarget::Version(id, number)))?.is_some();
         report.expect("old_versions_end", ends == old.expires(), || format!("version {number} of file {id}"));
         Ok(())
     })?;
@@ -64,7 +64,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         let user = UserId(keys::read_u64(key, Table::Usage)?);
         let usage = Usage::from_bytes(value)?;
         let sum = sums.remove(&user).unwrap_or_default();
-        let holds = Sum { bytes: usage.bytes, files: usage.files, uploads: usage.uploads } == sum;
+        let holds = UsageTotals { bytes: usage.bytes, files: usage.files, uploads: usage.uploads } == sum;
         report.expect("usage_adds_up", holds, || {
             format!("user {user} has the recorded usage {usage:?}, but the actual usage {sum:?}")
         });
@@ -77,17 +77,23 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
     Ok(refs)
 }
 
-fn version(report: &mut Report<'_>, store: &dyn ReadStore, id: FileId, file: &FileVersion) -> Result<(), Fault> {
+fn version(
+    report: &mut InvariantReport<'_>,
+    store: &dyn ReadStore,
+    id: FileId,
+    file: &FileVersion,
+) -> Result<(), Fault> {
     report.expect("versions_start_at_one", file.version.0 >= 1, || format!("file {id} is at {}", file.version));
     if file.marker {
         let origin = file.imported().cloned();
-        let attributes = Attributes { versioned: file.is_versioned(), origin, ..Attributes::default() }.kept();
+        let attributes =
+            VersionAttributes { versioned: file.is_versioned(), origin, ..VersionAttributes::default() }.kept();
         let bare = FileVersion { attributes, ..FileVersion::delete_marker(file.version, file.made_by) };
         report.expect("delete_markers_have_no_content", *file == bare, || format!("file {id}: {file:?}"));
         return Ok(());
     }
-    let described = settle(rules::check_described(file))?.is_ok();
-    let empty = file.attributes.as_deref() == Some(&Attributes::default());
+    let described = split_rejection(rules::check_version_metadata(file))?.is_ok();
+    let empty = file.attributes.as_deref() == Some(&VersionAttributes::default());
     report.expect("versions_are_described_within_bounds", described && !empty, || format!("file {id}: {file:?}"));
     let content = tables::content(store, file.content_id)?;
     let holds = content.as_ref().is_some_and(|content| !content.is_dead() && content.fits(file.size, file.sha256));
@@ -95,15 +101,16 @@ fn version(report: &mut Report<'_>, store: &dyn ReadStore, id: FileId, file: &Fi
     Ok(())
 }
 
-fn trash(report: &mut Report<'_>) -> Result<(), Fault> {
+fn trash(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     report.each(Table::Trash, |report, store, key, value| {
         let (owner, deleted_at, id) = keys::read_trashed(key)?;
-        let row = Trashed::from_bytes(value)?;
-        let name = keys::binned_name(deleted_at, id);
+        let row = TrashedEntry::from_bytes(value)?;
+        let name = keys::trash_name(deleted_at, id);
         let entry = tables::entry(store, id)?;
-        let holds = entry.is_some_and(|entry| entry.parent == BIN && entry.owner == owner && entry.name == name);
+        let holds =
+            entry.is_some_and(|entry| entry.parent == TRASH_PARENT && entry.owner == owner && entry.name == name);
         report.expect("the_trash_lists_what_is_in_the_bin", holds, || format!("entry {id} of user {owner}"));
-        let ending = Ending::Trash(owner, deleted_at, id);
+        let ending = ExpiryTarget::Trash(owner, deleted_at, id);
         let ends = store.get(Table::Expiries, &keys::expiry(row.until, &ending))?.is_some();
         report.expect("the_trash_ends", ends, || format!("entry {id} of user {owner}"));
         Ok(())

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{NO_PASSWORD, OneTimeCode, User};
-use crate::stop::{Stop, astray};
+use crate::rule_error::{RuleError, inconsistent};
 use crate::{Outcome, Sha256, UserId, rules, tables};
 
 record! {
@@ -19,21 +19,21 @@ record! {
     }
 }
 
-impl Act for AddAccount {
+impl CommandHandler for AddAccount {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
         rules::check_code_ttl(self.ttl_ms)?;
-        let outcome = change.open_account(&self.username, NO_PASSWORD)?;
+        let outcome = change.create_account(&self.username, NO_PASSWORD)?;
         let Outcome::User { user_id, .. } = outcome else {
-            return Err(astray("creating an account returned no result"));
+            return Err(inconsistent("creating an account returned no result"));
         };
-        let user = rules::account(change.store, user_id)?;
+        let user = rules::logged_in_account(change.store, user_id)?;
         let code = Some(OneTimeCode { hash: self.code_hash, expires_at: change.now.plus_ms(self.ttl_ms) });
         tables::put_user(change.store, &User { code, ..user })?;
         Ok(outcome)

@@ -1,10 +1,10 @@
-use super::{Act, Schema};
-use crate::change::{Change, upload_outcome};
+use super::{CommandHandler, Schema};
+use crate::change::{StateChange, upload_outcome};
 use crate::record::declare::record;
-use crate::rows::{Run, Upload};
-use crate::stop::{Stop, reject, require};
+use crate::rows::{ExtentTotals, Upload};
+use crate::rule_error::{RuleError, reject, require};
 use crate::tables;
-use crate::terms::{EXTENT_UNIT, MAX_EXTENTS_ADDED, NewExtent, Purpose};
+use crate::terms::{EXTENT_UNIT, MAX_EXTENTS_ADDED, NewExtent, UploadPurpose};
 use crate::{ContentId, ExtentAt, Fault, Outcome, RejectionKind, UserId, rules};
 
 /// Maximum extents per content: 64 TiB at the default extent size.
@@ -31,18 +31,18 @@ record! {
     }
 }
 
-impl Act for AddExtents {
+impl CommandHandler for AddExtents {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (user, id) = (self.user, self.upload_id);
-        let (mut upload, _, mut run) = change.known_upload(user, id)?;
+        let (mut upload, _, mut run) = change.sequential_upload(user, id)?;
         self.check()?;
-        if self.is_there(change, &upload, run)? {
+        if self.is_repeat(change, &upload, run)? {
             return Ok(upload_outcome(id, &upload, run));
         }
         if (self.at, self.had) != (run.size, upload.tail.len() as u64) {
@@ -53,16 +53,16 @@ impl Act for AddExtents {
         let bytes = self.extents.iter().fold(0, |sum: u64, new| sum.saturating_add(new.size));
         self.set_length(&mut upload)?;
         self.check_size(&upload, run, bytes)?;
-        if matches!(upload.purpose, Purpose::Restore { .. }) {
+        if matches!(upload.purpose, UploadPurpose::Restore { .. }) {
             // Restored data has no owner yet, and was already admitted under its future owner's quota.
-            change.count_room(user, bytes, 0)?;
+            change.add_usage(user, bytes, 0)?;
         } else {
-            change.use_room(user, bytes, 0)?;
+            change.charge_quota(user, bytes, 0)?;
         }
         for new in &self.extents {
             let extent = change.admit_copies(new.blob_id, new.size, new.sha256, &new.receipts)?;
             let at = ExtentAt { content_id: id, offset: run.size };
-            change.enlist(at, &extent)?;
+            change.index_extent(at, &extent)?;
             tables::add_extent(change.store, at, &extent)?;
             run.size = run.size.saturating_add(new.size);
             run.extents = run.extents.saturating_add(1);
@@ -71,14 +71,14 @@ impl Act for AddExtents {
         upload.hash.clone_from(&self.hash);
         upload.tail.clone_from(&self.tail);
         let idle_ms = upload.idle_ms;
-        change.prolong(user, id, &mut upload, idle_ms)?;
+        change.renew_upload(user, id, &mut upload, idle_ms)?;
         Ok(upload_outcome(id, &upload, run))
     }
 }
 
 impl AddExtents {
     /// Runs the checks that need no state.
-    fn check(&self) -> Result<(), Stop> {
+    fn check(&self) -> Result<(), RuleError> {
         let invalid = RejectionKind::InvalidRequest;
         require(self.extents.len() <= MAX_EXTENTS_ADDED, invalid, "one command adds at most 40 extents")?;
         require(
@@ -89,24 +89,24 @@ impl AddExtents {
         rules::check_hash_state(&self.hash)?;
         self.extents.iter().try_for_each(rules::check_extent)?;
         let (last, others) = self.extents.split_last().map_or((0, &[][..]), |(last, others)| (last.size, others));
-        let even = |size: u64| size > 0 && size.is_multiple_of(EXTENT_UNIT);
-        let whole =
-            others.iter().all(|new| even(new.size)) && (self.tail.is_empty() || even(last) || self.extents.is_empty());
-        require(whole, invalid, "every extent except the last must be a multiple of 64 bytes")
+        let is_aligned = |size: u64| size > 0 && size.is_multiple_of(EXTENT_UNIT);
+        let aligned = others.iter().all(|new| is_aligned(new.size))
+            && (self.tail.is_empty() || is_aligned(last) || self.extents.is_empty());
+        require(aligned, invalid, "every extent except the last must be a multiple of 64 bytes")
     }
 
     /// Whether this command has already been applied as the upload's latest change.
-    fn is_there(&self, change: &Change<'_>, upload: &Upload, run: Run) -> Result<bool, Fault> {
-        let told = self.length.is_none() || self.length == upload.length;
-        if !told || (&self.hash, &self.tail) != (&upload.hash, &upload.tail) {
+    fn is_repeat(&self, change: &StateChange<'_>, upload: &Upload, run: ExtentTotals) -> Result<bool, Fault> {
+        let length_matches = self.length.is_none() || self.length == upload.length;
+        if !length_matches || (&self.hash, &self.tail) != (&upload.hash, &upload.tail) {
             return Ok(false);
         }
-        let there = tables::extents_of(change.store, self.upload_id, self.at, self.extents.len() + 1)?;
-        let ours = there.iter().map(|(_, extent)| extent.blob_id).eq(self.extents.iter().map(|new| new.blob_id));
-        Ok(ours && self.at <= run.size && (!self.extents.is_empty() || self.at == run.size))
+        let stored = tables::extents_of(change.store, self.upload_id, self.at, self.extents.len() + 1)?;
+        let same_blobs = stored.iter().map(|(_, extent)| extent.blob_id).eq(self.extents.iter().map(|new| new.blob_id));
+        Ok(same_blobs && self.at <= run.size && (!self.extents.is_empty() || self.at == run.size))
     }
 
-    fn set_length(&self, upload: &mut Upload) -> Result<(), Stop> {
+    fn set_length(&self, upload: &mut Upload) -> Result<(), RuleError> {
         let same = self.length.is_none() || upload.length.is_none() || self.length == upload.length;
         let detail = "this upload was started with a different length: start a new upload";
         require(same, RejectionKind::InvalidRequest, detail)?;
@@ -114,7 +114,7 @@ impl AddExtents {
         Ok(())
     }
 
-    fn check_size(&self, upload: &Upload, run: Run, bytes: u64) -> Result<(), Stop> {
+    fn check_size(&self, upload: &Upload, run: ExtentTotals, bytes: u64) -> Result<(), RuleError> {
         let invalid = RejectionKind::InvalidRequest;
         let ended = !run.size.is_multiple_of(EXTENT_UNIT) || (run.extents > 0 && run.size == 0);
         let more = !self.extents.is_empty() || !self.tail.is_empty();
@@ -122,14 +122,14 @@ impl AddExtents {
         let empty = self.extents.iter().any(|new| new.size == 0);
         let alone = self.extents.len() == 1 && run.extents == 0 && self.tail.is_empty();
         require(!empty || alone, invalid, "an extent is empty: only an empty file can have an empty extent")?;
-        let came = bytes.saturating_add(self.tail.len() as u64);
-        let whole = came >= upload.tail.len() as u64;
+        let received = bytes.saturating_add(self.tail.len() as u64);
+        let covers_tail = received >= upload.tail.len() as u64;
         require(
-            whole,
+            covers_tail,
             invalid,
             "the request omits data that the upload has already received: resume from the upload's offset",
         )?;
-        let size = run.size.saturating_add(came);
+        let size = run.size.saturating_add(received);
         let longer = upload.length.is_some_and(|length| size > length);
         require(
             !longer,
@@ -137,7 +137,7 @@ impl AddExtents {
             "the upload exceeds its declared length: start a new upload with the correct length",
         )?;
         rules::check_size(size)?;
-        let many = run.extents.saturating_add(self.extents.len() as u64) > MAX_EXTENTS;
-        require(!many, invalid, "the upload has more than a million pieces: send larger ones")
+        let too_many = run.extents.saturating_add(self.extents.len() as u64) > MAX_EXTENTS;
+        require(!too_many, invalid, "the upload has more than a million pieces: send larger ones")
     }
 }

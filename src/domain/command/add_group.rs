@@ -1,9 +1,9 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::Group;
-use crate::stop::{Stop, require};
-use crate::tables::Counter;
+use crate::rule_error::{RuleError, require};
+use crate::tables::IdCounter;
 use crate::{GroupId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -17,14 +17,14 @@ record! {
     }
 }
 
-impl Act for AddGroup {
+impl CommandHandler for AddGroup {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
         rules::check_group_name(&self.name)?;
         rules::check_name_is_free(change.store, &self.name)?;
@@ -33,7 +33,7 @@ impl Act for AddGroup {
             RejectionKind::TooManyRequests,
             "the cluster already has the maximum of 1,000 groups: remove some",
         )?;
-        let id = GroupId(Counter::User.take(change.store)?);
+        let id = GroupId(IdCounter::User.take(change.store)?);
         let group = Group { name: self.name.clone(), created_at: change.wall, members: Vec::new() };
         tables::put_group(change.store, id, &group)?;
         Ok(Outcome::Done)

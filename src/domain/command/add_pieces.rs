@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{Completing, Part, Parts, Piece, Pieces};
-use crate::stop::{Stop, reject, require};
+use crate::rows::{MultipartCompletion, MultipartState, Part, Piece, PieceTotals};
+use crate::rule_error::{RuleError, reject, require};
 use crate::tables;
 use crate::terms::{MAX_PIECES_ADDED, NewPiece};
 use crate::{ContentId, ExtentAt, Outcome, RejectionKind, Sha256, UserId};
@@ -28,7 +28,7 @@ record! {
     }
 }
 
-impl Act for AddPieces {
+impl CommandHandler for AddPieces {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
@@ -36,60 +36,60 @@ impl Act for AddPieces {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let invalid = RejectionKind::InvalidRequest;
         let (user, id) = (self.user, self.upload_id);
         let bounded = self.pieces.len() <= MAX_PIECES_ADDED;
         require(bounded, invalid, "one command creates at most 250 pieces")?;
         require(self.pieces.is_sorted_by(|a, b| a.number < b.number), invalid, "pieces must be in ascending order")?;
-        let (mut upload, parts, pieces) = change.known_parts(user, id)?;
+        let (mut upload, parts, pieces) = change.multipart_upload(user, id)?;
         let Some(completing) = parts.completing.filter(|known| known.digest == self.digest) else {
             let detail = "this upload is not being completed with this list of parts: request its completion first";
             return Err(reject(RejectionKind::ChangeUnderWay, detail));
         };
-        let mut moving = Moving { id, parts, pieces, completing, dropped: 0 };
-        moving.run(change, &self.pieces)?;
-        let Moving { mut parts, pieces, completing, dropped, .. } = moving;
+        let mut assembler = PieceAssembler { id, parts, pieces, completing, dropped: 0 };
+        assembler.run(change, &self.pieces)?;
+        let PieceAssembler { mut parts, pieces, completing, dropped, .. } = assembler;
         parts.completing = Some(completing);
         upload.parts = Some(parts);
         change.put_pieces(id, pieces)?;
-        change.free_room(user, dropped, 0)?;
+        change.subtract_usage(user, dropped, 0)?;
         tables::put_upload(change.store, user, id, &upload)?;
         let more = parts.count > 0 || pieces.pieces < completing.pieces;
         Ok(Outcome::Progress { rows: completing.through, more })
     }
 }
 
-struct Moving {
+struct PieceAssembler {
     id: ContentId,
-    parts: Parts,
-    pieces: Pieces,
-    completing: Completing,
+    parts: MultipartState,
+    pieces: PieceTotals,
+    completing: MultipartCompletion,
     /// The total size of the discarded parts.
     dropped: u64,
 }
 
-impl Moving {
-    fn run(&mut self, change: &mut Change<'_>, wanted: &[NewPiece]) -> Result<(), Stop> {
+impl PieceAssembler {
+    fn run(&mut self, change: &mut StateChange<'_>, wanted: &[NewPiece]) -> Result<(), RuleError> {
         let done = self.completing.through;
         let mut wanted = wanted.iter().skip_while(|piece| piece.number <= done).peekable();
         let mut rows = 0;
         let found = tables::parts_after(change.store, self.id, done, 2 * MAX_PIECES_ADDED)?;
         for (number, part) in found {
-            let whole = self.pieces.pieces >= self.completing.pieces;
+            let complete = self.pieces.pieces >= self.completing.pieces;
             let next = wanted.peek().map(|piece| piece.number);
             // Only the next batch shows whether a part beyond this batch is listed.
-            if rows >= MAX_ROWS || (next.is_none() && !whole) {
+            if rows >= MAX_ROWS || (next.is_none() && !complete) {
                 break;
             }
-            require(whole || next >= Some(number), RejectionKind::InvalidRequest, MISSING)?;
-            if next == Some(number) && !whole {
+            require(complete || next >= Some(number), RejectionKind::InvalidRequest, MISSING)?;
+            if next == Some(number) && !complete {
                 let named = wanted.next().is_some_and(|piece| piece.content_id == part.content_id);
                 require(named, RejectionKind::InvalidRequest, MISSING)?;
-                self.take(change, number, &part)?;
+                self.add_piece(change, number, &part)?;
                 rows += ROWS_OF_MOVE;
             } else {
-                self.leave_out(change, number, &part)?;
+                self.discard_part(change, number, &part)?;
                 rows += ROWS_OF_DROP;
             }
             self.completing.through = number;
@@ -100,8 +100,8 @@ impl Moving {
     }
 
     /// Replaces a part by a piece, which takes over its reference to the content.
-    fn take(&mut self, change: &mut Change<'_>, number: u32, part: &Part) -> Result<(), Stop> {
-        let content = tables::known_content(change.store, part.content_id)?;
+    fn add_piece(&mut self, change: &mut StateChange<'_>, number: u32, part: &Part) -> Result<(), RuleError> {
+        let content = tables::require_content(change.store, part.content_id)?;
         tables::delete_part(change.store, self.id, number)?;
         // An empty piece would share its offset with the next one.
         let alone = self.completing.pieces == 1;
@@ -111,7 +111,7 @@ impl Moving {
             "a listed part is empty: remove it from the list",
         )?;
         let at = ExtentAt { content_id: self.id, offset: self.pieces.size };
-        let checksum = part.attributes.as_ref().and_then(|said| said.checksums.first().cloned());
+        let checksum = part.attributes.as_ref().and_then(|attributes| attributes.checksums.first().cloned());
         tables::put_piece(change.store, at, &Piece { content_id: part.content_id, size: part.size, checksum })?;
         self.pieces.extents = self.pieces.extents.saturating_add(content.extents());
         self.pieces.size = self.pieces.size.saturating_add(part.size);
@@ -119,7 +119,7 @@ impl Moving {
         Ok(())
     }
 
-    fn leave_out(&mut self, change: &mut Change<'_>, number: u32, part: &Part) -> Result<(), Stop> {
+    fn discard_part(&mut self, change: &mut StateChange<'_>, number: u32, part: &Part) -> Result<(), RuleError> {
         tables::delete_part(change.store, self.id, number)?;
         let since = change.now;
         change.drop_part(part.content_id, since)?;

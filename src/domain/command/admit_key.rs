@@ -1,15 +1,15 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{MemberKey, UsedToken};
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 use crate::tables::{self, MAX_MEMBER_KEYS};
 use crate::{Outcome, PublicKey, RejectionKind, ServerUuid, TokenId};
 
 /// Maximum unexpired join tokens that one file server may have used.
 const MAX_TOKENS: usize = 16;
 /// Maximum remaining lifetime of a join token.
-const LONGEST_MS: u64 = 366 * 24 * 3600 * 1000;
+const MAX_TTL_MS: u64 = 366 * 24 * 3600 * 1000;
 
 record! {
     /// Registers a file server's key with a join token. The first server and key that present the token consume it.
@@ -26,43 +26,43 @@ record! {
     }
 }
 
-impl Act for AdmitKey {
+impl CommandHandler for AdmitKey {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let bounded = (1..=LONGEST_MS).contains(&self.ttl_ms);
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let bounded = (1..=MAX_TTL_MS).contains(&self.ttl_ms);
         require(
             bounded,
             RejectionKind::InvalidRequest,
             "a join token can be valid for at most one year: create another one",
         )?;
-        let mut known = None;
+        let mut existing = None;
         let rows = tables::member_keys(change.store)?;
-        let many = rows.len();
+        let count = rows.len();
         for (uuid, mut row) in rows {
             row.used.retain(|used| used.ends_at > change.now);
             if row.removed && row.used.is_empty() {
                 tables::delete_member_key(change.store, uuid)?;
                 continue;
             }
-            let has_come = row.used.iter().any(|used| used.token == self.token);
-            if has_come && !row.removed && (uuid, row.key) == (self.uuid, self.key) {
+            let is_used = row.used.iter().any(|used| used.token == self.token);
+            if is_used && !row.removed && (uuid, row.key) == (self.uuid, self.key) {
                 return Ok(Outcome::Done);
             }
-            if has_come {
+            if is_used {
                 let detail = "this join token was already used by another or a removed file server: create another one with \
                      `ringmaster join-token`";
                 return Err(reject(RejectionKind::Forbidden, detail.to_owned()));
             }
             if uuid == self.uuid {
-                known = Some(row);
+                existing = Some(row);
             }
         }
-        let used = match known {
+        let used = match existing {
             Some(row) if !row.removed && row.key != self.key => {
                 require(
                     self.replaces,
@@ -73,7 +73,7 @@ impl Act for AdmitKey {
                 row.used
             }
             Some(row) => row.used,
-            None if many >= MAX_MEMBER_KEYS => {
+            None if count >= MAX_MEMBER_KEYS => {
                 let detail = "the cluster has reached the maximum number of file servers: remove those that are no longer in \
                      use";
                 return Err(reject(RejectionKind::TooManyRequests, detail.to_owned()));
@@ -81,9 +81,9 @@ impl Act for AdmitKey {
             None => Vec::new(),
         };
         let mut row = MemberKey { key: self.key, used, removed: false };
-        let most = row.used.len() < MAX_TOKENS;
+        let below_limit = row.used.len() < MAX_TOKENS;
         require(
-            most,
+            below_limit,
             RejectionKind::TooManyRequests,
             "this file server has used too many join tokens: wait until they expire",
         )?;

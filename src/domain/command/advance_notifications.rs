@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{FileId, Outcome, UserId, tables};
 
 record! {
@@ -17,14 +17,14 @@ record! {
     }
 }
 
-impl Act for AdvanceNotifications {
+impl CommandHandler for AdvanceNotifications {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let mut row = tables::notifications(change.store, self.owner, self.bucket)?;
         let end = tables::feed(change.store, self.owner)?.map_or(0, |feed| feed.next);
         for delivery in row.deliveries.iter_mut().filter(|delivery| delivery.target == self.target) {

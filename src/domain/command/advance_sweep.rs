@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{Sweep, SweepKind};
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 use crate::terms::MAX_COPIES_LISTED;
 use crate::{ClusterTime, ExtentAt, Outcome, RejectionKind, tables};
 
@@ -23,14 +23,14 @@ record! {
     }
 }
 
-impl Act for AdvanceSweep {
+impl CommandHandler for AdvanceSweep {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let bounded = self.owed.len() <= MAX_COPIES_LISTED;
         require(bounded, RejectionKind::InvalidRequest, "one command queues at most 250 files for repair")?;
         let stale = || reject(RejectionKind::StaleState, "this scan was stopped or restarted");
@@ -46,7 +46,7 @@ impl Act for AdvanceSweep {
         if !self.done {
             tables::put_sweep(change.store, self.kind, &sweep)?;
         } else if sweep.again {
-            change.first_step(self.kind)?;
+            change.restart_sweep(self.kind)?;
         } else if sweep.short {
             tables::put_sweep(change.store, self.kind, &Sweep { resting: true, mixed: false, ..sweep })?;
         } else {

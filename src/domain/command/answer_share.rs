@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::Grant;
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 use crate::{FileId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -16,15 +16,15 @@ record! {
     }
 }
 
-impl Act for AnswerShare {
+impl CommandHandler for AnswerShare {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        rules::account(change.store, self.user)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        rules::logged_in_account(change.store, self.user)?;
         let waiting = tables::any_grant(change.store, self.user, self.file_id)?.filter(|grant| grant.waits);
         let nothing = || {
             let detail = "no pending share has this id: check the list of pending shares";

@@ -1,13 +1,13 @@
 use std::collections::BTreeSet;
 
-use super::{Act, Schema};
-use crate::allowance::{Allowance, ROW};
-use crate::change::{Change, Deletion, audit_log};
+use super::{CommandHandler, Schema};
+use crate::allowance::{ROW, WorkAllowance};
+use crate::change::{DeleteOptions, StateChange, audit_log};
 use crate::record::declare::record;
-use crate::rows::{Entry, Expired, LifecycleCursor, LifecycleDay, LifecycleRule};
-use crate::rules::{self, Enforcement};
-use crate::stop::{Stop, reject, require, settle};
-use crate::{FileId, Outcome, Overlay, RejectionKind, Version, WallTime, safe_mode, tables};
+use crate::rows::{Entry, ExpiredItem, LifecycleCursor, LifecycleDay, LifecycleRule};
+use crate::rule_error::{RuleError, reject, require, split_rejection};
+use crate::rules::{self, LifecycleEvaluator};
+use crate::{FileId, Outcome, RejectionKind, StoreOverlay, Version, WallTime, safe_mode, tables};
 
 const MAX_ITEMS: usize = 100;
 /// The command stops after the item that brings it to this many rows.
@@ -16,11 +16,11 @@ const MAX_ROWS: usize = 600;
 const WALKS: usize = 10;
 
 record! {
-    /// One step of the lifecycle scan. It removes those items that the rules still make due at this entry's time, and skips
-    /// the others and whatever the owner could not delete, such as a locked file.
+    /// One step of the lifecycle scan. It removes those items that the rules still make due at this entry's time, and
+    /// skips the others and whatever the owner could not delete, such as a locked file.
     ///
-    /// The outcome counts the items that were examined. If it says `more`, the cursor has not moved, and the remaining items
-    /// need another command.
+    /// The outcome counts the items that were examined. If it says `more`, the cursor has not moved, and the remaining
+    /// items need another command.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ApplyLifecycle as "step of the lifecycle scan" {
         pub bucket: FileId = 1,
@@ -28,13 +28,13 @@ record! {
         pub revision: u64 = 2,
         pub day: LifecycleDay = 3,
         /// At most 100.
-        pub due: Vec<Expired> = 4,
+        pub due: Vec<ExpiredItem> = 4,
         /// `None` ends the pass.
         pub next: Option<LifecycleCursor> = 5,
     }
 }
 
-impl Act for ApplyLifecycle {
+impl CommandHandler for ApplyLifecycle {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
@@ -42,7 +42,7 @@ impl Act for ApplyLifecycle {
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let is_valid = self.due.len() <= MAX_ITEMS && self.day.ms > 0;
         let detail = "a step of the lifecycle scan has at most 100 items, and a day that is longer than zero";
         require(is_valid, RejectionKind::InvalidRequest, detail)?;
@@ -50,26 +50,26 @@ impl Act for ApplyLifecycle {
         require(!safe_mode::is_on(change.store)?, RejectionKind::StaleState, detail)?;
         let bucket = rules::lifecycle_bucket(change.store, self.bucket, self.revision)?;
         let bucket = bucket.ok_or_else(|| reject(RejectionKind::StaleState, "the bucket's settings have changed"))?;
-        let rules = Enforcement::new(change.store, bucket, None, self.day, change.clocks())?;
+        let rules = LifecycleEvaluator::new(change.store, bucket, None, self.day, change.clocks())?;
 
         let (mut touched, mut newest) = (BTreeSet::new(), None);
         for (examined, item) in (0..).zip(&self.due) {
-            if touched.len() >= MAX_ROWS || Allowance::default().is_spent(change.store)? {
+            if touched.len() >= MAX_ROWS || WorkAllowance::default().is_spent(change.store)? {
                 return Ok(Outcome::Progress { rows: examined, more: true });
             }
             // An item that is rejected halfway must leave no changes, and must not block the others.
-            let mut overlay = Overlay::new(change.store);
-            let mut alone = Change {
+            let mut overlay = StoreOverlay::new(change.store);
+            let mut isolated = StateChange {
                 store: &mut overlay,
                 now: change.now,
                 wall: change.wall,
                 policy: change.policy.clone(),
-                shown: Vec::new(),
+                lock_tokens: Vec::new(),
                 keeps_parents: false,
                 replaced: false,
-                unused: Vec::new(),
+                removed_accounts: Vec::new(),
             };
-            if settle(remove(&mut alone, &rules, *item, &mut newest))?.is_err() {
+            if split_rejection(remove(&mut isolated, &rules, *item, &mut newest))?.is_err() {
                 continue;
             }
             for (table, key, value) in overlay.into_changes() {
@@ -90,12 +90,12 @@ impl Act for ApplyLifecycle {
 
 /// Removes an item if it is due. `newest` keeps the newest versions of the last file, whose items are adjacent.
 fn remove(
-    change: &mut Change<'_>,
-    rules: &Enforcement,
-    item: Expired,
+    change: &mut StateChange<'_>,
+    rules: &LifecycleEvaluator,
+    item: ExpiredItem,
     newest: &mut Option<(FileId, Vec<Version>)>,
-) -> Result<(), Stop> {
-    let record = |change: &mut Change<'_>, key: &str, version: Option<Version>, rule: &LifecycleRule| {
+) -> Result<(), RuleError> {
+    let record = |change: &mut StateChange<'_>, key: &str, version: Option<Version>, rule: &LifecycleRule| {
         audit_log::note_lifecycle(
             change,
             rules.bucket.owner,
@@ -105,7 +105,7 @@ fn remove(
         )
     };
     match item {
-        Expired::Current { file_id, version } => {
+        ExpiredItem::Current { file_id, version } => {
             let (entry, key, moves) = find(change, rules, file_id)?;
             let Some(file) = entry.file().filter(|file| file.current.version == version) else { return Ok(()) };
             let Some(rule) = rules.current(&key, &moves, &entry, file) else { return Ok(()) };
@@ -117,7 +117,7 @@ fn remove(
             }
             record(change, &key, is_marker.then_some(version), rule)?;
         }
-        Expired::Noncurrent { file_id, version, successor } => {
+        ExpiredItem::Noncurrent { file_id, version, successor } => {
             let (entry, key, moves) = find(change, rules, file_id)?;
             let old = tables::version(change.store, file_id, version)?.filter(|_| version < successor);
             let superseded_at = rules::written_at(change.store, &entry, successor)?;
@@ -133,14 +133,14 @@ fn remove(
                 record(change, &key, Some(version), rule)?;
             }
         }
-        Expired::Folder { file_id } => {
+        ExpiredItem::Folder { file_id } => {
             let (entry, key, moves) = find(change, rules, file_id)?;
             if let Some(rule) = rules.folder(change.store, &key, &moves, &entry)? {
                 delete(change, &entry)?;
                 record(change, &key, None, rule)?;
             }
         }
-        Expired::Upload { user, upload_id } => {
+        ExpiredItem::Upload { user, upload_id } => {
             if let Some(upload) = tables::upload(change.store, user, upload_id)?
                 && rules.upload(change.store, user, &upload)?.is_some()
             {
@@ -152,16 +152,21 @@ fn remove(
 }
 
 /// An entry below the bucket, its key and its move times.
-fn find(change: &Change<'_>, rules: &Enforcement, id: FileId) -> Result<(Entry, String, Vec<WallTime>), Stop> {
+fn find(
+    change: &StateChange<'_>,
+    rules: &LifecycleEvaluator,
+    id: FileId,
+) -> Result<(Entry, String, Vec<WallTime>), RuleError> {
     let entry = tables::entry(change.store, id)?.ok_or_else(rules::not_found)?;
-    Allowance::default().charge(change.store, WALKS * ROW * rules::depth_of(change.store, &entry)?);
+    WorkAllowance::default().charge(change.store, WALKS * ROW * rules::depth_of(change.store, &entry)?);
     let key = rules.key_of(change.store, &entry)?.ok_or_else(rules::not_found)?;
     Ok((entry, key, rules::move_times(change.store, id)?))
 }
 
 /// Deletes as the owner's `DeleteObject` does: with a delete marker or into the trash, if the bucket has these.
-fn delete(change: &mut Change<'_>, entry: &Entry) -> Result<(), Stop> {
-    let reached = rules::trace(change.store, entry.owner, entry.file_id)?;
-    let how = Deletion { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
-    change.delete(entry.owner, reached, &how).map(drop)
+fn delete(change: &mut StateChange<'_>, entry: &Entry) -> Result<(), RuleError> {
+    let resolved = rules::resolve_as(change.store, entry.owner, entry.file_id)?;
+    let options =
+        DeleteOptions { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
+    change.delete(entry.owner, resolved, &options).map(drop)
 }

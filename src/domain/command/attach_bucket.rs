@@ -1,11 +1,12 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::{Stop, reject, require, settle};
+use crate::rule_error::{RuleError, reject, require, split_rejection};
 use crate::{Fault, Outcome, ReadStore, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Makes another user's published name lead to that bucket in the user's S3 requests, or ends that. It grants nothing.
+    /// Makes another user's published name lead to that bucket in the user's S3 requests, or ends that. It grants
+    /// nothing.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AttachBucket as "attached bucket" {
         pub user: UserId = 1,
@@ -14,15 +15,15 @@ record! {
     }
 }
 
-impl Act for AttachBucket {
+impl CommandHandler for AttachBucket {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        rules::account(change.store, self.user)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        rules::logged_in_account(change.store, self.user)?;
         let unknown = || {
             let detail =
                 "no bucket that is shared with you has published this name: ask its owner to share and publish it";
@@ -35,7 +36,7 @@ impl Act for AttachBucket {
             let detail = "this is your own bucket, so it needs no attaching";
             require(bucket.owner != self.user, RejectionKind::InvalidRequest, detail)?;
             // A policy or an ACL may name the user. Otherwise the user needs a share.
-            let is_shared = settle(rules::trace(change.store, self.user, bucket.file_id))?.is_ok();
+            let is_shared = split_rejection(rules::resolve_as(change.store, self.user, bucket.file_id))?.is_ok();
             if !is_shared && !row.has_policy && row.acl.is_none() {
                 return Err(unknown());
             }

@@ -1,12 +1,12 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::ServerState;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{ClusterTime, Outcome, RejectionKind, ServerId};
 
 /// One day. A longer absence is not a restart.
-pub const MAX_AWAITED_MS: u64 = 24 * 60 * 60 * 1000;
+pub const MAX_RESTART_MS: u64 = 24 * 60 * 60 * 1000;
 
 record! {
     /// Announces a file server's restart, during which its copies are not recreated elsewhere. Repeating it is
@@ -19,16 +19,16 @@ record! {
     }
 }
 
-impl Act for AwaitReturn {
+impl CommandHandler for AwaitReturn {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let detail = "a restart can be announced for at most one day: drain a file server that will be down for longer";
-        require(self.within_ms <= MAX_AWAITED_MS, RejectionKind::InvalidRequest, detail)?;
+        require(self.within_ms <= MAX_RESTART_MS, RejectionKind::InvalidRequest, detail)?;
         let mut server = change.known_server(self.server_id)?;
         let was_eligible = server.is_eligible();
         server.awaited_until = match self.within_ms {

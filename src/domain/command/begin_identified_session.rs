@@ -1,15 +1,15 @@
-use super::{Act, Schema};
-use crate::change::{Change, Login};
+use super::{CommandHandler, Schema};
+use crate::change::{SessionLogin, StateChange};
 use crate::record::declare::record;
-use crate::rows::Identity;
-use crate::stop::Stop;
+use crate::rows::OidcIdentity;
+use crate::rule_error::RuleError;
 use crate::{Outcome, Sha256, rules};
 
 record! {
     /// Opens a session for an external identity that a node has verified.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BeginIdentifiedSession as "login by an issuer" {
-        pub identity: Identity = 1,
+        pub identity: OidcIdentity = 1,
         /// SHA-256 of the token.
         pub token_hash: Sha256 = 2,
         /// The client's address, at most 64 bytes.
@@ -19,7 +19,7 @@ record! {
     }
 }
 
-impl Act for BeginIdentifiedSession {
+impl CommandHandler for BeginIdentifiedSession {
     const SINCE: Schema = Schema::FIRST;
     // Each login has a fresh token, so a repeated token identifies a retry.
     const REPEATABLE: bool = true;
@@ -28,11 +28,11 @@ impl Act for BeginIdentifiedSession {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_origin(&self.from, &self.agent)?;
-        let user = rules::identified(change.store, &self.identity)?.user_id;
-        let login = Login { user, token_hash: self.token_hash, from: &self.from, agent: &self.agent };
-        match change.opened_before(login)? {
+        let user = rules::account_by_identity(change.store, &self.identity)?.user_id;
+        let login = SessionLogin { user, token_hash: self.token_hash, from: &self.from, agent: &self.agent };
+        match change.existing_session(login)? {
             Some(before) => Ok(before),
             None => change.open_session(login),
         }

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::{Change, Login};
+use super::{CommandHandler, Schema};
+use crate::change::{SessionLogin, StateChange};
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules};
 
 record! {
@@ -20,7 +20,7 @@ record! {
     }
 }
 
-impl Act for BeginSession {
+impl CommandHandler for BeginSession {
     const SINCE: Schema = Schema::FIRST;
     // Each login has a fresh token, so a repeated token identifies a retry.
     const REPEATABLE: bool = true;
@@ -29,11 +29,11 @@ impl Act for BeginSession {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_origin(&self.from, &self.agent)?;
-        let user = rules::account(change.store, self.user)?;
-        let login = Login { user: self.user, token_hash: self.token_hash, from: &self.from, agent: &self.agent };
-        if let Some(before) = change.opened_before(login)? {
+        let user = rules::logged_in_account(change.store, self.user)?;
+        let login = SessionLogin { user: self.user, token_hash: self.token_hash, from: &self.from, agent: &self.agent };
+        if let Some(before) = change.existing_session(login)? {
             return Ok(before);
         }
         let same = user.password_hash == self.password_hash;

@@ -1,12 +1,12 @@
-use super::{Act, Schema};
-use crate::attributes::{Attributes, joined};
-use crate::change::{Change, upload_outcome};
+use super::{CommandHandler, Schema};
+use crate::attributes::{VersionAttributes, merged};
+use crate::change::{StateChange, upload_outcome};
 use crate::record::declare::record;
-use crate::rows::{Run, Upload};
-use crate::rules::{Found, Reached};
-use crate::stop::{Stop, reject, require};
-use crate::terms::Purpose;
-use crate::{ContentId, FileId, Outcome, RejectionKind, Scope, UserId, restored, rules, tables};
+use crate::rows::{ExtentTotals, Upload};
+use crate::rule_error::{RuleError, reject, require};
+use crate::rules::{PathLookup, ResolvedEntry};
+use crate::terms::UploadPurpose;
+use crate::{AccessScope, ContentId, FileId, Outcome, RejectionKind, UserId, restored, rules, tables};
 
 /// Maximum unfinished uploads per user.
 const MAX_UPLOADS: u64 = 1000;
@@ -26,41 +26,45 @@ record! {
         pub idle_ms: u64 = 5,
         /// The initial SHA-256 state.
         pub hash: Vec<u8> = 6,
-        pub attributes: Option<Box<Attributes>> = 7,
-        pub purpose: Purpose = choice,
+        pub attributes: Option<Box<VersionAttributes>> = 7,
+        pub purpose: UploadPurpose = choice,
     }
 }
 
-impl Act for BeginUpload {
+impl CommandHandler for BeginUpload {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let invalid = RejectionKind::InvalidRequest;
         let (user, id) = (self.user, self.upload_id);
         rules::check_content_type(&self.content_type)?;
         rules::check_attributes(self.attributes.as_deref())?;
         rules::check_hash_state(&self.hash)?;
         rules::check_size(self.length.unwrap_or(0))?;
-        let lasting = (1000..=DAY_MS).contains(&self.idle_ms);
-        require(lasting, invalid, "the inactivity timeout of an upload must be between one second and one day")?;
+        let is_valid_timeout = (1000..=DAY_MS).contains(&self.idle_ms);
+        require(
+            is_valid_timeout,
+            invalid,
+            "the inactivity timeout of an upload must be between one second and one day",
+        )?;
         if tables::upload(change.store, user, id)?.is_some() {
-            let (upload, _, run) = change.known_upload(user, id)?;
+            let (upload, _, run) = change.sequential_upload(user, id)?;
             let same = (&upload.purpose, &upload.content_type, &upload.attributes)
-                == (&self.purpose, &self.content_type, &joined(self.attributes.as_deref(), None));
+                == (&self.purpose, &self.content_type, &merged(self.attributes.as_deref(), None));
             let detail = "this Idempotency-Key was used for another upload: use a new key for each upload";
             require(same, RejectionKind::IdempotencyKeyReused, detail)?;
             return Ok(upload_outcome(id, &upload, run));
         }
         let taken = tables::content(change.store, id)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this upload has already ended: start a new upload")?;
-        self.allow(change)?;
+        self.check_purpose(change)?;
         check_object_lock(change, user, &self.purpose, self.attributes.as_deref())?;
 
-        count_begun(change, user)?;
+        count_new_upload(change, user)?;
         let upload = Upload {
             content_type: self.content_type.clone(),
             length: self.length,
@@ -70,12 +74,12 @@ impl Act for BeginUpload {
             since: change.now,
             expires_at: change.now.plus_ms(self.idle_ms),
             wall_expires_at: change.wall_in(self.idle_ms),
-            attributes: joined(self.attributes.as_deref(), None),
+            attributes: merged(self.attributes.as_deref(), None),
             purpose: self.purpose.clone(),
             parts: None,
             within: change.store.scope().and_then(|scope| scope.bound_to),
         };
-        let run = Run { size: 0, sha256: None, extents: 0 };
+        let run = ExtentTotals { size: 0, sha256: None, extents: 0 };
         change.put_open_content(id, run)?;
         tables::put_upload(change.store, user, id, &upload)?;
         Ok(upload_outcome(id, &upload, run))
@@ -84,28 +88,28 @@ impl Act for BeginUpload {
 
 impl BeginUpload {
     /// Checks that the upload could be committed now, so that a client does not send a terabyte in vain.
-    fn allow(&self, change: &mut Change<'_>) -> Result<(), Stop> {
+    fn check_purpose(&self, change: &mut StateChange<'_>) -> Result<(), RuleError> {
         match &self.purpose {
-            Purpose::Restore { backup, row } => {
+            UploadPurpose::Restore { backup, row } => {
                 // This upload may be the first step of the restore.
                 let restore = change.admit_backup(backup)?;
                 tables::put_restore(change.store, &restore)?;
                 restored::check_content(&restored::content_row(change.store, row)?)
             }
             _ if change.is_restoring()? => Err(reject(RejectionKind::Restoring, restored::RESTORING)),
-            purpose => allow(change, self.user, purpose, self.length.unwrap_or(0)),
+            purpose => check_purpose(change, self.user, purpose, self.length.unwrap_or(0)),
         }
     }
 }
 
 /// Refuses an object lock that the finished upload could not get.
 pub(super) fn check_object_lock(
-    change: &Change<'_>,
+    change: &StateChange<'_>,
     user: UserId,
-    purpose: &Purpose,
-    attributes: Option<&Attributes>,
-) -> Result<(), Stop> {
-    if !attributes.is_some_and(Attributes::has_object_lock) {
+    purpose: &UploadPurpose,
+    attributes: Option<&VersionAttributes>,
+) -> Result<(), RuleError> {
+    if !attributes.is_some_and(VersionAttributes::has_object_lock) {
         return Ok(());
     }
     let above = directories_of(change, user, purpose)?;
@@ -114,26 +118,30 @@ pub(super) fn check_object_lock(
 }
 
 /// The existing directories above an upload's destination, nearest first.
-pub(super) fn directories_of(change: &Change<'_>, user: UserId, purpose: &Purpose) -> Result<Vec<FileId>, Stop> {
+pub(super) fn directories_of(
+    change: &StateChange<'_>,
+    user: UserId,
+    purpose: &UploadPurpose,
+) -> Result<Vec<FileId>, RuleError> {
     Ok(match purpose {
-        Purpose::Write { at, .. } => match rules::look(change.store, user, at)? {
-            Found::Nothing(spot) => spot.above.into_iter().rev().collect(),
-            Found::Entry(reached) => reached.above,
+        UploadPurpose::Write { at, .. } => match rules::lookup_path(change.store, user, at)? {
+            PathLookup::Vacant(vacant) => vacant.ancestors.into_iter().rev().collect(),
+            PathLookup::Entry(resolved) => resolved.ancestors,
         },
-        Purpose::Update { file, .. } => rules::reach(change.store, user, file)?.above,
-        Purpose::Restore { .. } | Purpose::Part { .. } => Vec::new(),
+        UploadPurpose::Update { file, .. } => rules::resolve(change.store, user, file)?.ancestors,
+        UploadPurpose::Restore { .. } | UploadPurpose::Part { .. } => Vec::new(),
     })
 }
 
 /// Counts a new upload against the user's limit of unfinished uploads.
-pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), Stop> {
+pub(super) fn count_new_upload(change: &mut StateChange<'_>, user: UserId) -> Result<(), RuleError> {
     let mut usage = tables::usage(change.store, user)?;
     if usage.uploads >= MAX_UPLOADS {
         let detail = "you already have 1,000 unfinished uploads: finish or cancel some of them";
         return Err(reject(RejectionKind::TooManyRequests, detail));
     }
     // Uploads that a policy or an ACL admits count for the bucket's owner, and must not use up all of the owner's.
-    let is_guest = change.store.scope().is_some_and(Scope::is_delegated);
+    let is_guest = change.store.scope().is_some_and(AccessScope::is_delegated);
     let detail = "the bucket's owner has 500 or more unfinished uploads: try again later";
     require(!is_guest || usage.uploads < MAX_UPLOADS / 2, RejectionKind::TooManyRequests, detail)?;
     usage.uploads = usage.uploads.saturating_add(1);
@@ -141,51 +149,67 @@ pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), S
 }
 
 /// Checks that the user could commit `bytes` bytes for this purpose now.
-pub(super) fn allow(change: &Change<'_>, user: UserId, purpose: &Purpose, bytes: u64) -> Result<(), Stop> {
+pub(super) fn check_purpose(
+    change: &StateChange<'_>,
+    user: UserId,
+    purpose: &UploadPurpose,
+    bytes: u64,
+) -> Result<(), RuleError> {
     match purpose {
-        Purpose::Restore { .. } => {
+        UploadPurpose::Restore { .. } => {
             Err(reject(RejectionKind::InvalidRequest, "this kind of upload cannot be used for a restore"))
         }
-        Purpose::Write { at, replace, shown, .. } => {
-            rules::check_shown(shown)?;
-            match rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(user, shown)?)? {
-                Found::Nothing(spot) => check_room(change, user, spot.owner, (bytes, 1), 0),
-                Found::Entry(reached) => check_room_for_next(change, user, &reached, bytes),
+        UploadPurpose::Write { at, replace, shown, .. } => {
+            rules::check_token_count(shown)?;
+            match rules::resolve_destination(
+                change.store,
+                user,
+                at,
+                replace.as_ref(),
+                &change.merge_lock_tokens(user, shown)?,
+            )? {
+                PathLookup::Vacant(vacant) => check_upload_quota(change, user, vacant.owner, (bytes, 1), 0),
+                PathLookup::Entry(resolved) => check_overwrite_quota(change, user, &resolved, bytes),
             }
         }
-        Purpose::Update { file, precondition, lock } => {
+        UploadPurpose::Update { file, precondition, lock } => {
             let (precondition, tokens) = (precondition.as_ref(), change.tokens(lock.as_ref()));
-            let reached = rules::allow_update(change.store, user, file, precondition, tokens)?;
-            check_room_for_next(change, user, &reached, bytes)
+            let resolved = rules::allow_update(change.store, user, file, precondition, tokens)?;
+            check_overwrite_quota(change, user, &resolved, bytes)
         }
-        Purpose::Part { upload_id, number } => {
+        UploadPurpose::Part { upload_id, number } => {
             change.open_parts(user, *upload_id, *number)?;
-            check_room(change, user, user, (bytes, 0), 0)
+            check_upload_quota(change, user, user, (bytes, 0), 0)
         }
     }
 }
 
-fn check_room_for_next(change: &Change<'_>, user: UserId, reached: &Reached, bytes: u64) -> Result<(), Stop> {
-    let goes = reached.entry.file().map_or(0, |file| file.current.size);
-    let goes = if change.retained(reached)?.keeps_versions() { 0 } else { goes };
-    check_room(change, user, reached.entry.owner, (bytes, 0), goes)
+fn check_overwrite_quota(
+    change: &StateChange<'_>,
+    user: UserId,
+    resolved: &ResolvedEntry,
+    bytes: u64,
+) -> Result<(), RuleError> {
+    let freed = resolved.entry.file().map_or(0, |file| file.current.size);
+    let freed = if change.retention(resolved)?.keeps_versions() { 0 } else { freed };
+    check_upload_quota(change, user, resolved.entry.owner, (bytes, 0), freed)
 }
 
 /// Checks the quotas of the uploader and the owner. An unfinished upload is charged to the uploader, while the version
 /// that it replaces still counts. Afterwards it is charged to the owner, who regains `freed` bytes.
-fn check_room(
-    change: &Change<'_>,
+fn check_upload_quota(
+    change: &StateChange<'_>,
     user: UserId,
     owner: UserId,
     (bytes, files): (u64, u64),
-    goes: u64,
-) -> Result<(), Stop> {
+    freed: u64,
+) -> Result<(), RuleError> {
     let own = tables::usage(change.store, user)?;
-    rules::check_room(&own, &change.policy, bytes, if owner == user { files } else { 0 })?;
+    rules::check_quota(&own, &change.policy, bytes, if owner == user { files } else { 0 })?;
     if owner == user {
         return Ok(());
     }
     let mut usage = tables::usage(change.store, owner)?;
-    usage.bytes = usage.bytes.saturating_sub(goes);
-    rules::check_room(&usage, &change.policy, bytes, files)
+    usage.bytes = usage.bytes.saturating_sub(freed);
+    rules::check_quota(&usage, &change.policy, bytes, files)
 }

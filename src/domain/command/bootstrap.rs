@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::ClusterInfo;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::Policy;
 use crate::{ClusterId, Outcome, RejectionKind, rules, tables};
 
@@ -17,14 +17,14 @@ record! {
     }
 }
 
-impl Act for Bootstrap {
+impl CommandHandler for Bootstrap {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         if tables::cluster(change.store)?.is_some() {
             return Ok(Outcome::Done);
         }

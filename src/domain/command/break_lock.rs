@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
@@ -14,24 +14,24 @@ record! {
     }
 }
 
-impl Act for BreakLock {
+impl CommandHandler for BreakLock {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let entry = if rules::account(change.store, self.user)?.admin {
-            rules::find(change.store, self.user, &self.file)?
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let entry = if rules::logged_in_account(change.store, self.user)?.admin {
+            rules::find_unchecked(change.store, self.user, &self.file)?
         } else {
-            let reached = rules::reach(change.store, self.user, &self.file)?;
+            let resolved = rules::resolve(change.store, self.user, &self.file)?;
             require(
-                reached.is_owner(),
+                resolved.is_owner(),
                 RejectionKind::Forbidden,
                 "only the owner can break a lock: ask the owner, or wait until it is released",
             )?;
-            reached.entry
+            resolved.entry
         };
         if rules::has_strict_locks(change.store)? {
             change.end_void_lock(&entry)?;

@@ -1,5 +1,5 @@
-//! Which commands need an admin, and which carry new blobs. The matches have no default, so a new command does not compile
-//! until it is classified.
+//! Which commands need an admin, and which carry new blobs. The matches have no default, so a new command does not
+//! compile until it is classified.
 
 use super::Command;
 use crate::terms::{NewContent, NewExtent, Receipt};
@@ -12,9 +12,9 @@ pub(crate) enum NewBlobs<'a> {
 }
 
 impl Command {
-    /// Whether `apply` must check that the operation's user is an admin, because the command has no field for that admin.
-    /// Nodes propose some of these on their own behalf, without an operation. Every other command checks its own user, or
-    /// cannot be requested by one.
+    /// Whether `apply` must check that the operation's user is an admin, because the command has no field for that
+    /// admin. Nodes propose some of these on their own behalf, without an operation. Every other command checks its own
+    /// user, or cannot be requested by one.
     #[rustfmt::skip]
     pub(crate) const fn needs_admin_operation(&self) -> bool {
         use Command::*;

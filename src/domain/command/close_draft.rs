@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules};
 
 record! {
@@ -13,14 +13,14 @@ record! {
     }
 }
 
-impl Act for CloseDraft {
+impl CommandHandler for CloseDraft {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::own_draft(change.store, self.user, self.draft)?;
         change.end_draft(self.user, self.draft)?;
         Ok(Outcome::Done)

@@ -1,11 +1,11 @@
-use super::begin_upload::{allow, directories_of};
-use super::{Act, Schema};
-use crate::attributes::{Attributes, joined};
-use crate::change::Change;
+use super::begin_upload::{check_purpose, directories_of};
+use super::{CommandHandler, Schema};
+use crate::attributes::{VersionAttributes, merged};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::Completing;
-use crate::stop::{Stop, reject, require};
-use crate::terms::{MAX_PARTS, Purpose};
+use crate::rows::MultipartCompletion;
+use crate::rule_error::{RuleError, reject, require};
+use crate::terms::{MAX_PARTS, UploadPurpose};
 use crate::{ContentId, Outcome, RejectionKind, Sha256, UserId, rules};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -24,25 +24,25 @@ record! {
         /// The total size of the listed parts.
         pub size: u64 = 6,
         /// Overrides the purpose given at the start of the upload. `FinishUpload` must repeat it.
-        pub purpose: Option<Purpose> = 7,
+        pub purpose: Option<UploadPurpose> = 7,
         /// Attributes derived from the parts, whose rows are gone by the time of `FinishUpload`.
-        pub attributes: Option<Box<Attributes>> = 8,
+        pub attributes: Option<Box<VersionAttributes>> = 8,
     }
 }
 
-impl Act for CompleteParts {
+impl CommandHandler for CompleteParts {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (user, id) = (self.user, self.upload_id);
-        let (mut upload, mut parts, pieces) = change.known_parts(user, id)?;
+        let (mut upload, mut parts, pieces) = change.multipart_upload(user, id)?;
         if let Some(known) = parts.completing {
             if known.digest != self.digest {
-                return Err(rules::other_list());
+                return Err(rules::part_list_conflict());
             }
             let more = parts.count > 0 || pieces.pieces < known.pieces;
             return Ok(Outcome::Progress { rows: known.through, more });
@@ -62,17 +62,17 @@ impl Act for CompleteParts {
         rules::check_size(self.size)?;
         // Fixing the list is irreversible, so first check that the upload could be committed.
         let purpose = self.purpose.as_ref().unwrap_or(&upload.purpose);
-        allow(change, user, purpose, 0)?;
+        check_purpose(change, user, purpose, 0)?;
         if upload.attributes.as_ref().is_some_and(|attributes| attributes.acl.is_some()) {
             let above = directories_of(change, user, purpose)?;
             change.admit_acl(&mut upload.attributes.clone(), above.into_iter().rev())?;
         }
         let (digest, pieces, size) = (self.digest, self.pieces, self.size);
-        parts.completing = Some(Completing { digest, pieces, size, through: 0 });
+        parts.completing = Some(MultipartCompletion { digest, pieces, size, through: 0 });
         upload.parts = Some(parts);
-        upload.attributes = joined(upload.attributes.as_deref(), self.attributes.as_deref());
+        upload.attributes = merged(upload.attributes.as_deref(), self.attributes.as_deref());
         rules::check_attributes(upload.attributes.as_deref())?;
-        change.prolong(user, id, &mut upload, DAY_MS)?;
+        change.renew_upload(user, id, &mut upload, DAY_MS)?;
         Ok(Outcome::Progress { rows: 0, more: true })
     }
 }

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{CopyAt, Outcome, rules, safe_mode, tables};
 
 record! {
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for Condemn {
+impl CommandHandler for Condemn {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_copies(&self.copies)?;
         if safe_mode::is_on(change.store)? {
             // A later inventory finds these copies again.
@@ -33,9 +33,9 @@ impl Act for Condemn {
             let listed = tables::garbage(change.store, copy.server_id, copy.blob_id, copy.copy_id)?.is_some();
             // A server stores one copy per blob. If the index references a different copy id there, this copy comes
             // from a repair whose commit was lost, and may hold the only good bytes.
-            let named = tables::placement(change.store, copy.server_id, copy.blob_id)?.is_some();
-            if known && !listed && !named {
-                change.list_garbage(copy.server_id, copy.blob_id, copy.copy_id)?;
+            let referenced = tables::placement(change.store, copy.server_id, copy.blob_id)?.is_some();
+            if known && !listed && !referenced {
+                change.add_garbage(copy.server_id, copy.blob_id, copy.copy_id)?;
                 rows += 1;
             }
         }

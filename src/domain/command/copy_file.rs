@@ -1,11 +1,11 @@
-use super::{Act, Schema};
-use crate::attributes::{Attributes, Description, RetainUntil, Tags};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::attributes::{ReplacementMetadata, RetainUntil, Tags, VersionAttributes};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{Acl, Entry, EntryKind, File, FileVersion, VersionId};
-use crate::rules::{Found, Reached};
-use crate::stop::{Stop, reject, require};
-use crate::terms::{FileRef, PathRef, Precondition, Replace};
+use crate::rule_error::{RuleError, reject, require};
+use crate::rules::{PathLookup, ResolvedEntry};
+use crate::terms::{FileRef, PathRef, Precondition, ReplaceConditions};
 use crate::{Outcome, RejectionKind, UserId, rules};
 
 record! {
@@ -16,12 +16,12 @@ record! {
         pub from: FileRef = 2,
         pub to: PathRef = 3,
         /// Replaces the source's metadata.
-        pub described: Option<Description> = 4,
+        pub described: Option<ReplacementMetadata> = 4,
         pub tags: Option<Tags> = 5,
         /// Applies to the source version.
         pub precondition: Option<Precondition> = 6,
         /// Lets an existing file at the destination get a new version.
-        pub replace: Option<Replace> = 7,
+        pub replace: Option<ReplaceConditions> = 7,
         /// With `replace`, recursively deletes a directory at the destination.
         pub replace_directory: bool = 8,
         /// The version to copy instead of the current one. The source may then be a deleted file, if a path names it.
@@ -33,21 +33,21 @@ record! {
     }
 }
 
-impl Act for CopyFile {
+impl CommandHandler for CopyFile {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (source, version) = self.source(change)?;
-        let copy = self.described(&version);
-        rules::check_described(&copy)?;
+        let copy = self.with_overrides(&version);
+        rules::check_version_metadata(&copy)?;
         rules::check_requested_lock(copy.attributes.as_deref(), change.clocks())?;
         rules::denied_operations::check_copy(change.store, self.user, &source, &copy, &self.to)?;
         let found = self.place(change, &source)?;
-        change.name_content(copy.content_id)?;
+        change.add_content_ref(copy.content_id)?;
         let copy = |version| FileVersion { version, made_by: self.user, ..copy };
         let (mut entry, path, access) = change.place_file(found, None, self.user, copy)?;
         change.copy_properties(&source.entry, &mut entry)?;
@@ -75,10 +75,10 @@ impl CopyFile {
         }
     }
 
-    fn source(&self, change: &Change<'_>) -> Result<(Reached, FileVersion), Stop> {
+    fn source(&self, change: &StateChange<'_>) -> Result<(ResolvedEntry, FileVersion), RuleError> {
         let source = match (&self.from, self.version) {
             (FileRef::Path(at), Some(_)) => rules::find_file(change.store, self.user, at)?,
-            (from, _) => rules::reach(change.store, self.user, from)?,
+            (from, _) => rules::resolve(change.store, self.user, from)?,
         };
         let Some(file) = source.entry.file() else {
             let detail = "this is a directory: copy its files one by one";
@@ -93,31 +93,31 @@ impl CopyFile {
         Ok((source, version))
     }
 
-    fn place(&self, change: &mut Change<'_>, source: &Reached) -> Result<Found, Stop> {
+    fn place(&self, change: &mut StateChange<'_>, source: &ResolvedEntry) -> Result<PathLookup, RuleError> {
         let replace = self.replace.as_ref();
-        match (rules::look(change.store, self.user, &self.to)?, replace) {
-            (Found::Entry(there), Some(replace)) if self.replace_directory && there.entry.is_directory() => {
+        match (rules::lookup_path(change.store, self.user, &self.to)?, replace) {
+            (PathLookup::Entry(existing), Some(replace)) if self.replace_directory && existing.entry.is_directory() => {
                 change.check_held(self.user)?;
-                change.make_way(self.user, there, source, replace)?;
-                rules::spot(change.store, self.user, &self.to, &change.shown).map(Found::Nothing)
+                change.delete_destination(self.user, existing, source, replace)?;
+                rules::vacant_path(change.store, self.user, &self.to, &change.lock_tokens).map(PathLookup::Vacant)
             }
-            (found, replace) => rules::place_at(change.store, self.user, found, replace, &change.shown),
+            (found, replace) => rules::check_destination(change.store, self.user, found, replace, &change.lock_tokens),
         }
     }
 
     /// The source version with this command's metadata overrides applied.
-    fn described(&self, source: &FileVersion) -> FileVersion {
+    fn with_overrides(&self, source: &FileVersion) -> FileVersion {
         let mut copy = FileVersion { lineage: None, shared: 0, ..source.clone() };
-        let mut said = copy.attributes.take().map(|said| *said).unwrap_or_default();
-        if let Some(Description { content_type, mtime, headers }) = &self.described {
+        let mut attributes = copy.attributes.take().map(|attributes| *attributes).unwrap_or_default();
+        if let Some(ReplacementMetadata { content_type, mtime, headers }) = &self.described {
             copy.content_type.clone_from(content_type);
-            said = Attributes { mtime: *mtime, headers: headers.clone(), ..said };
+            attributes = VersionAttributes { mtime: *mtime, headers: headers.clone(), ..attributes };
         }
         if let Some(Tags(tags)) = &self.tags {
-            said.tags.clone_from(tags);
+            attributes.tags.clone_from(tags);
         }
         let (acl, retain_until, legal_hold) = (self.acl.clone(), self.retain_until, self.legal_hold);
-        copy.attributes = Attributes { acl, retain_until, legal_hold, ..said.inherited() }.kept();
+        copy.attributes = VersionAttributes { acl, retain_until, legal_hold, ..attributes.inherited() }.kept();
         copy
     }
 }

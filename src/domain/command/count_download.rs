@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{LinkTerms, ProgramKey};
-use crate::stop::{Stop, reject};
+use crate::rows::{AccessKeyRow, LinkTerms};
+use crate::rule_error::{RuleError, reject};
 use crate::{AccessKey, Outcome, RejectionKind, rules, tables};
 
 record! {
@@ -14,7 +14,7 @@ record! {
     }
 }
 
-impl Act for CountDownload {
+impl CommandHandler for CountDownload {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
@@ -22,13 +22,13 @@ impl Act for CountDownload {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let (row, _) = rules::standing_key(change.store, self.access_key, change.now)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let (row, _) = rules::valid_key(change.store, self.access_key, change.now)?;
         let open = row.terms.clone().filter(LinkTerms::is_open);
         let detail = "this link has reached its download limit: ask the sender for a new one";
         let terms = open.ok_or_else(|| reject(RejectionKind::NotFound, detail))?;
         let terms = Some(LinkTerms { downloaded: terms.downloaded.saturating_add(1), ..terms });
-        tables::put_program_key(change.store, self.access_key, &ProgramKey { terms, ..row })?;
+        tables::put_access_key(change.store, self.access_key, &AccessKeyRow { terms, ..row })?;
         Ok(Outcome::Done)
     }
 }

@@ -1,8 +1,8 @@
-use super::{Act, Mkdir, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Mkdir, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::BucketChange;
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 use crate::terms::{FileRef, PathRef};
 use crate::{FilePath, Outcome, RejectionKind, UserId, rules, tables};
 
@@ -22,14 +22,14 @@ record! {
     }
 }
 
-impl Act for CreateBucket {
+impl CommandHandler for CreateBucket {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let Self { user, name, keeps_nothing, settings } = self;
         let path = FilePath::parse(name).ok().filter(|_| rules::is_bucket_name(name));
         let detail = "a bucket name can have only letters, digits, dots, dashes and underscores";

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::{Change, Deletion};
+use super::{CommandHandler, Schema};
+use crate::change::{DeleteOptions, StateChange};
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{Outcome, RejectionKind, UserId, rules};
 
@@ -23,25 +23,25 @@ record! {
     }
 }
 
-impl Act for Delete {
+impl CommandHandler for Delete {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let reached = rules::reach(change.store, self.user, &self.file)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let resolved = rules::resolve(change.store, self.user, &self.file)?;
         let detail = "an access key cannot delete permanently: move it to the trash instead, or log in as the user";
         require(!self.permanently || change.store.scope().is_none(), RejectionKind::Forbidden, detail)?;
-        let how = Deletion {
+        let options = DeleteOptions {
             recursive: self.recursive,
             permanently: self.permanently,
             precondition: self.precondition.as_ref(),
             lock: self.lock.as_ref(),
             break_locks: self.break_locks,
         };
-        let complete = change.delete(self.user, reached, &how)?;
+        let complete = change.delete(self.user, resolved, &options)?;
         Ok(if complete { Outcome::Done } else { Outcome::Progress { rows: 1, more: true } })
     }
 }

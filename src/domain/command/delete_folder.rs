@@ -1,13 +1,13 @@
-use super::{Act, Schema};
-use crate::change::{Change, Deletion};
+use super::{CommandHandler, Schema};
+use crate::change::{DeleteOptions, StateChange};
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, WallTime, rules, tables};
 
 record! {
-    /// Deletes the S3 folder object `name/` and nothing below it. An empty directory is removed. Any other loses its metadata and
-    /// becomes implicit, so that it is removed with its last entry.
+    /// Deletes the S3 folder object `name/` and nothing below it. An empty directory is removed. Any other loses its
+    /// metadata and becomes implicit, so that it is removed with its last entry.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct DeleteFolder as "deletion of a folder object" {
         pub user: UserId = 1,
@@ -18,16 +18,16 @@ record! {
     }
 }
 
-impl Act for DeleteFolder {
+impl CommandHandler for DeleteFolder {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let mut reached = rules::reach(change.store, self.user, &self.directory)?;
-        let mut entry = reached.entry.clone();
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let mut resolved = rules::resolve(change.store, self.user, &self.directory)?;
+        let mut entry = resolved.entry.clone();
         require(entry.is_directory(), RejectionKind::NotFound, "there is no folder object at this path")?;
         let is_bucket = tables::bucket(change.store, entry.file_id)?.is_some();
         require(!is_bucket, RejectionKind::InvalidRequest, "this is a bucket, not a folder object")?;
@@ -35,24 +35,25 @@ impl Act for DeleteFolder {
         require(unchanged, RejectionKind::VersionConflict, "the folder object has been replaced or deleted")?;
         if rules::check_destroy_folder(&entry, change.clocks(), false).is_err() {
             rules::check_destroy_folder(&entry, change.clocks(), self.bypass_governance)?;
-            rules::check_may_purge(change.store, reached.is_own)?;
+            rules::check_may_purge(change.store, resolved.is_own)?;
             // `delete` knows nothing of the bypass.
-            if let Some(attributes) = reached.entry.folder.as_mut().and_then(|folder| folder.attributes.as_mut()) {
+            if let Some(attributes) = resolved.entry.folder.as_mut().and_then(|folder| folder.attributes.as_mut()) {
                 attributes.retain_until = None;
             }
         }
-        let how = Deletion { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
-        match change.delete(self.user, reached.clone(), &how) {
+        let options =
+            DeleteOptions { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
+        match change.delete(self.user, resolved.clone(), &options) {
             // `delete` reports this after it has checked the permissions, and before it changes anything.
-            Err(Stop::Rejected(rejection)) if rejection.kind == RejectionKind::NotEmpty => {}
+            Err(RuleError::Rejected(rejection)) if rejection.kind == RejectionKind::NotEmpty => {}
             deleted => {
                 let detail =
                     "this directory is shared with more than 100 users or groups: remove some of the shares first";
                 return require(deleted?, RejectionKind::InvalidRequest, detail).map(|()| Outcome::Done);
             }
         }
-        rules::check_handed_over(change.store, &reached)?;
-        rules::check_lock(change.store, self.user, &reached, change.tokens(None))?;
+        rules::check_not_in_handover(change.store, &resolved)?;
+        rules::check_lock(change.store, self.user, &resolved, change.tokens(None))?;
         change.end_void_lock(&entry)?;
         entry.stays = rules::has_settings(change.store, &entry)?;
         (entry.implicit, entry.folder) = (true, None);

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
-use crate::tables::{self, Ending};
+use crate::rule_error::RuleError;
+use crate::tables::{self, ExpiryTarget};
 use crate::{CopyAt, Outcome, rules};
 
 record! {
@@ -15,14 +15,14 @@ record! {
     }
 }
 
-impl Act for Deleted {
+impl CommandHandler for Deleted {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_copies(&self.copies)?;
         let mut rows = 0;
         for copy in &self.copies {
@@ -33,7 +33,7 @@ impl Act for Deleted {
                 tables::put_garbage(change.store, server, blob, id, &row)?;
                 let policy = &change.policy;
                 let until = policy.garbage_linger_ms.max(policy.receipt_ttl_ms.saturating_add(1));
-                tables::put_expiry(change.store, change.now.plus_ms(until), &Ending::Garbage(server, blob, id))?;
+                tables::put_expiry(change.store, change.now.plus_ms(until), &ExpiryTarget::Garbage(server, blob, id))?;
                 rows += 1;
             }
         }

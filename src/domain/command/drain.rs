@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::ServerState;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, ServerId};
 
 record! {
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for Drain {
+impl CommandHandler for Drain {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let mut server = change.known_server(self.server_id)?;
         let was_eligible = server.is_eligible();
         server.leaving = true;

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -16,15 +16,15 @@ record! {
     }
 }
 
-impl Act for DropGroupMember {
+impl CommandHandler for DropGroupMember {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let (id, mut group, caller) = rules::group_of(change.store, self.user, &self.group)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let (id, mut group, caller) = rules::visible_group(change.store, self.user, &self.group)?;
         if caller.username != self.username {
             rules::managed_group(change.store, self.user, &self.group)?;
         }

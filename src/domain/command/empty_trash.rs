@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 use crate::{FileId, Outcome, RejectionKind, UserId, rules, tables};
 
 /// Entries per command. Each takes a few rows, regardless of the size of its subtree.
@@ -16,24 +16,24 @@ record! {
     }
 }
 
-impl Act for EmptyTrash {
+impl CommandHandler for EmptyTrash {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        rules::account(change.store, self.user)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        rules::logged_in_account(change.store, self.user)?;
         if let Some(file) = self.file_id {
-            let known = tables::binned_at(change.store, self.user, file)?;
+            let known = tables::trashed_at(change.store, self.user, file)?;
             let gone = || reject(RejectionKind::NotFound, "your trash has no item with this id: list the trash again");
-            change.unbin(self.user, known.ok_or_else(gone)?, file)?;
+            change.purge_from_trash(self.user, known.ok_or_else(gone)?, file)?;
             return Ok(Outcome::Progress { rows: 1, more: false });
         }
         let rows = tables::trash_of(change.store, self.user, &[], BATCH + 1)?;
         for (deleted_at, file, _) in rows.iter().take(BATCH) {
-            change.unbin(self.user, *deleted_at, *file)?;
+            change.purge_from_trash(self.user, *deleted_at, *file)?;
         }
         let more = rows.len() > BATCH;
         Ok(Outcome::Progress { rows: u32::try_from(rows.len().min(BATCH)).unwrap_or(u32::MAX), more })

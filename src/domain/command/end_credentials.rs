@@ -1,14 +1,14 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::User;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{Outcome, RejectionKind, UserId, tables};
 
 /// Maximum accounts per command. Each may have a few hundred sessions and keys.
-pub const MOST_ENDED: usize = 8;
+pub const MAX_REVOKED_USERS: usize = 8;
 /// Exceeds the maximum number of invitations.
-const INVITES: usize = 512;
+const INVITE_SCAN_LIMIT: usize = 512;
 
 record! {
     /// Revokes these users' sessions, access keys and one-time codes, and all invitations. Passwords stay. Used after a
@@ -20,17 +20,21 @@ record! {
     }
 }
 
-impl Act for EndCredentials {
+impl CommandHandler for EndCredentials {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let few = self.users.len() <= MOST_ENDED;
-        require(few, RejectionKind::InvalidRequest, "the credentials of at most 8 users can be revoked at once")?;
-        for (hash, invite) in tables::invites(change.store, INVITES)? {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let within_limit = self.users.len() <= MAX_REVOKED_USERS;
+        require(
+            within_limit,
+            RejectionKind::InvalidRequest,
+            "the credentials of at most 8 users can be revoked at once",
+        )?;
+        for (hash, invite) in tables::invites(change.store, INVITE_SCAN_LIMIT)? {
             tables::delete_invite(change.store, &hash, &invite)?;
         }
         for id in &self.users {

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::iam::Action;
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -14,16 +14,16 @@ record! {
     }
 }
 
-impl Act for EndUpload {
+impl CommandHandler for EndUpload {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let upload = tables::upload(change.store, self.user, self.upload_id)?;
-        let Some(upload) = upload.filter(|upload| rules::is_in_reach(change.store, self.user, upload)) else {
+        let Some(upload) = upload.filter(|upload| rules::is_upload_in_scope(change.store, self.user, upload)) else {
             return Ok(Outcome::Progress { rows: 0, more: false });
         };
         rules::denied_operations::check_upload(change.store, self.user, &upload, Action::AbortMultipartUpload)?;

@@ -1,12 +1,12 @@
-use super::{Act, Schema};
-use crate::attributes::{Attributes, joined};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::attributes::{VersionAttributes, merged};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{Content, ContentState, Done, FileVersion, Layout, Part, Run, Upload};
-use crate::rules::Found;
-use crate::stop::{Stop, astray, reject, require};
-use crate::tables::{self, Ending};
-use crate::terms::{NewLock, Purpose};
+use crate::rows::{Content, ContentLayout, ContentState, ExtentTotals, FileVersion, IdempotencyRecord, Part, Upload};
+use crate::rule_error::{RuleError, inconsistent, reject, require};
+use crate::rules::PathLookup;
+use crate::tables::{self, ExpiryTarget};
+use crate::terms::{NewLock, UploadPurpose};
 use crate::{
     Command, ContentId, FileId, Outcome, RejectionKind, Sha256, UserId, Version, idempotency, restored, rules,
 };
@@ -23,33 +23,33 @@ record! {
         /// The cluster's loss counter when the node checked the copies of each extent.
         pub losses: u64 = 5,
         /// Overrides the purpose given at the start of the upload.
-        pub purpose: Option<Purpose> = 6,
+        pub purpose: Option<UploadPurpose> = 6,
         /// Attributes that are known only after the last byte.
-        pub attributes: Option<Box<Attributes>> = 7,
+        pub attributes: Option<Box<VersionAttributes>> = 7,
     }
 }
 
-impl Act for FinishUpload {
+impl CommandHandler for FinishUpload {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (user, id) = (self.user, self.upload_id);
-        if let Some(Purpose::Restore { .. }) = &self.purpose
+        if let Some(UploadPurpose::Restore { .. }) = &self.purpose
             && tables::content(change.store, id)?.is_some_and(|content| content.state == ContentState::Sealed)
         {
             // A retry must get the same result as the first attempt.
             return Ok(Outcome::Progress { rows: 1, more: false });
         }
-        let upload = rules::known_upload(change.store, user, id)?;
+        let upload = rules::require_upload(change.store, user, id)?;
         let purpose = self.purpose.as_ref().unwrap_or(&upload.purpose);
-        let restores = matches!(purpose, Purpose::Restore { .. });
-        let kept = same_kind(purpose, &upload.purpose);
+        let restores = matches!(purpose, UploadPurpose::Restore { .. });
+        let is_compatible = same_kind(purpose, &upload.purpose);
         require(
-            kept,
+            is_compatible,
             RejectionKind::InvalidRequest,
             "the purpose of an upload for a restore or for a part cannot be changed",
         )?;
@@ -57,75 +57,84 @@ impl Act for FinishUpload {
             return Err(reject(RejectionKind::Restoring, restored::RESTORING));
         }
         let sealed = match &upload.parts {
-            Some(_) => self.put_together(change)?,
-            None => self.sent(change, &upload)?,
+            Some(_) => self.seal_multipart(change)?,
+            None => self.seal_sequential(change, &upload)?,
         };
-        let attributes = joined(upload.attributes.as_deref(), self.attributes.as_deref());
+        let attributes = merged(upload.attributes.as_deref(), self.attributes.as_deref());
         rules::check_attributes(attributes.as_deref())?;
-        let taken = Taken { user, id, upload: &upload, sealed, attributes };
+        let finished = SealedUpload { user, id, upload: &upload, sealed, attributes };
         match purpose {
-            Purpose::Write { at, replace, locked, shown } => {
-                let found = rules::place(change.store, user, at, replace.as_ref(), &change.shown_with(user, shown)?)?;
-                taken.name(change, found, locked.as_ref())
+            UploadPurpose::Write { at, replace, locked, shown } => {
+                let found = rules::resolve_destination(
+                    change.store,
+                    user,
+                    at,
+                    replace.as_ref(),
+                    &change.merge_lock_tokens(user, shown)?,
+                )?;
+                finished.commit_file(change, found, locked.as_ref())
             }
-            Purpose::Update { file, precondition, lock } => {
+            UploadPurpose::Update { file, precondition, lock } => {
                 let tokens = change.tokens(lock.as_ref());
-                let reached = rules::allow_update(change.store, user, file, precondition.as_ref(), tokens)?;
-                taken.name(change, Found::Entry(reached), None)
+                let resolved = rules::allow_update(change.store, user, file, precondition.as_ref(), tokens)?;
+                finished.commit_file(change, PathLookup::Entry(resolved), None)
             }
-            Purpose::Restore { backup, row } => taken.restore(change, backup, row),
-            Purpose::Part { upload_id, number } => taken.part(change, *upload_id, *number),
+            UploadPurpose::Restore { backup, row } => finished.restore(change, backup, row),
+            UploadPurpose::Part { upload_id, number } => finished.commit_part(change, *upload_id, *number),
         }
-        .and_then(|outcome| self.remember(change, &upload, outcome))
+        .and_then(|outcome| self.record_completion(change, &upload, outcome))
     }
 }
 
 /// Whether one purpose may replace the other. An upload for a file may be committed as any file.
-const fn same_kind(a: &Purpose, b: &Purpose) -> bool {
+const fn same_kind(a: &UploadPurpose, b: &UploadPurpose) -> bool {
     match (a, b) {
-        (Purpose::Restore { .. }, Purpose::Restore { .. }) | (Purpose::Part { .. }, Purpose::Part { .. }) => true,
-        (Purpose::Restore { .. } | Purpose::Part { .. }, _) | (_, Purpose::Restore { .. } | Purpose::Part { .. }) => {
-            false
-        }
-        (Purpose::Write { .. } | Purpose::Update { .. }, Purpose::Write { .. } | Purpose::Update { .. }) => true,
+        (UploadPurpose::Restore { .. }, UploadPurpose::Restore { .. })
+        | (UploadPurpose::Part { .. }, UploadPurpose::Part { .. }) => true,
+        (UploadPurpose::Restore { .. } | UploadPurpose::Part { .. }, _)
+        | (_, UploadPurpose::Restore { .. } | UploadPurpose::Part { .. }) => false,
+        (
+            UploadPurpose::Write { .. } | UploadPurpose::Update { .. },
+            UploadPurpose::Write { .. } | UploadPurpose::Update { .. },
+        ) => true,
     }
 }
 
 impl FinishUpload {
-    fn check_looked(&self, change: &Change<'_>) -> Result<(), Stop> {
+    fn check_no_new_losses(&self, change: &StateChange<'_>) -> Result<(), RuleError> {
         let detail = "file servers have changed since the extents were checked: check them again";
         require(tables::losses(change.store)? == self.losses, RejectionKind::StaleReceipt, detail)
     }
 
     /// Closes a sequential upload and returns its sealed content.
-    fn sent(&self, change: &mut Change<'_>, upload: &Upload) -> Result<Content, Stop> {
-        let (_, content, run) = change.known_upload(self.user, self.upload_id)?;
-        let whole = run.extents > 0
+    fn seal_sequential(&self, change: &mut StateChange<'_>, upload: &Upload) -> Result<Content, RuleError> {
+        let (_, content, run) = change.sequential_upload(self.user, self.upload_id)?;
+        let complete = run.extents > 0
             && upload.tail.is_empty()
             && run.size == self.size
             && upload.length.is_none_or(|length| length == run.size);
         let unfinished = "the upload is incomplete: send the remaining data, then finish it";
-        require(whole, RejectionKind::VersionConflict, unfinished)?;
-        self.check_looked(change)?;
+        require(complete, RejectionKind::VersionConflict, unfinished)?;
+        self.check_no_new_losses(change)?;
         change.close_upload(self.user, self.upload_id, upload, run.size)?;
         seal(change, self.upload_id, &content, run, self.sha256)
     }
 
     /// Closes a multipart upload whose parts have all become pieces, and returns its sealed content.
-    fn put_together(&self, change: &mut Change<'_>) -> Result<Content, Stop> {
-        let (upload, parts, pieces) = change.known_parts(self.user, self.upload_id)?;
+    fn seal_multipart(&self, change: &mut StateChange<'_>) -> Result<Content, RuleError> {
+        let (upload, parts, pieces) = change.multipart_upload(self.user, self.upload_id)?;
         let unfinished = "the parts of this upload have not been assembled: complete it with the list of its parts";
-        let whole = parts.completing.is_some_and(|known| {
+        let complete = parts.completing.is_some_and(|known| {
             parts.count == 0 && (pieces.pieces, pieces.size) == (known.pieces, known.size) && self.size == known.size
         });
-        require(whole, RejectionKind::VersionConflict, unfinished)?;
-        self.check_looked(change)?;
+        require(complete, RejectionKind::VersionConflict, unfinished)?;
+        self.check_no_new_losses(change)?;
         change.close_upload(self.user, self.upload_id, &upload, parts.bytes)?;
         Ok(Content {
             made_for: FileId(0),
             refs: 1,
             state: ContentState::Sealed,
-            layout: Layout::Pieces(pieces),
+            layout: ContentLayout::Pieces(pieces),
             part_of: None,
             counted: None,
             written_at: Default::default(),
@@ -133,9 +142,14 @@ impl FinishUpload {
         })
     }
 
-    /// Records which file the upload became, for `operation_ttl_ms`: a retry gets the same response even after the file was
-    /// replaced or deleted.
-    fn remember(&self, change: &mut Change<'_>, upload: &Upload, outcome: Outcome) -> Result<Outcome, Stop> {
+    /// Records which file the upload became, for `operation_ttl_ms`: a retry gets the same response even after the file
+    /// was replaced or deleted.
+    fn record_completion(
+        &self,
+        change: &mut StateChange<'_>,
+        upload: &Upload,
+        outcome: Outcome,
+    ) -> Result<Outcome, RuleError> {
         let is_file = matches!(outcome, Outcome::Stat(_));
         let digest = match upload.parts {
             Some(parts) => parts.completing.map(|completing| completing.digest),
@@ -143,13 +157,13 @@ impl FinishUpload {
             None => None,
         };
         if let Some(fingerprint) = digest {
-            let (user, id) = (self.user, idempotency::completion(self.upload_id));
-            let answer = Ok(outcome.clone());
-            let kept = idempotency::keep(&answer, user, &Command::FinishUpload(self.clone()));
+            let (user, id) = (self.user, idempotency::completion_key(self.upload_id));
+            let result = Ok(outcome.clone());
+            let stored = idempotency::to_stored(&result, user, &Command::FinishUpload(self.clone()));
             let expires_at = change.now.plus_ms(change.policy.operation_ttl_ms);
-            let done = Done { fingerprint, expires_at, kept };
-            tables::put_operation(change.store, user, &id, &done)?;
-            tables::put_expiry(change.store, expires_at, &Ending::Operation(user, id))?;
+            let record = IdempotencyRecord { fingerprint, expires_at, kept: stored };
+            tables::put_operation(change.store, user, &id, &record)?;
+            tables::put_expiry(change.store, expires_at, &ExpiryTarget::Operation(user, id))?;
         }
         Ok(outcome)
     }
@@ -157,32 +171,32 @@ impl FinishUpload {
 
 /// Returns the sealed form of a content. A single extent is stored inline in the content's row.
 fn seal(
-    change: &mut Change<'_>,
+    change: &mut StateChange<'_>,
     id: ContentId,
     content: &Content,
-    run: Run,
+    run: ExtentTotals,
     sha256: Option<Sha256>,
-) -> Result<Content, Stop> {
-    let mut layout = Layout::Many(Run { sha256, ..run });
+) -> Result<Content, RuleError> {
+    let mut layout = ContentLayout::Many(ExtentTotals { sha256, ..run });
     if run.extents == 1 {
         let extent = tables::extent(change.store, id.start())?;
-        let extent = extent.ok_or_else(|| astray(format!("content {id} has no first extent")))?;
+        let extent = extent.ok_or_else(|| inconsistent(format!("content {id} has no first extent")))?;
         tables::delete_extent(change.store, id.start())?;
-        layout = Layout::One(extent);
+        layout = ContentLayout::One(extent);
     }
     Ok(Content { state: ContentState::Sealed, layout, ..content.clone() })
 }
 
 /// A complete upload that is about to be committed.
-struct Taken<'a> {
+struct SealedUpload<'a> {
     user: UserId,
     id: ContentId,
     upload: &'a Upload,
     sealed: Content,
-    attributes: Option<Box<Attributes>>,
+    attributes: Option<Box<VersionAttributes>>,
 }
 
-impl Taken<'_> {
+impl SealedUpload<'_> {
     fn version(&self, version: Version) -> FileVersion {
         FileVersion {
             version,
@@ -198,18 +212,28 @@ impl Taken<'_> {
         }
     }
 
-    fn put(self, change: &mut Change<'_>, made_for: FileId) -> Result<(), Stop> {
+    fn put(self, change: &mut StateChange<'_>, made_for: FileId) -> Result<(), RuleError> {
         Ok(tables::put_content(change.store, self.id, &Content { made_for, ..self.sealed })?)
     }
 
-    fn name(self, change: &mut Change<'_>, found: Found, locked: Option<&NewLock>) -> Result<Outcome, Stop> {
+    fn commit_file(
+        self,
+        change: &mut StateChange<'_>,
+        found: PathLookup,
+        locked: Option<&NewLock>,
+    ) -> Result<Outcome, RuleError> {
         let (entry, path, access) = change.place_file(found, locked, self.user, |version| self.version(version))?;
         self.put(change, entry.file_id)?;
         change.stat(&entry, path, access)
     }
 
     /// Commits the content as a part of a multipart upload.
-    fn part(self, change: &mut Change<'_>, upload_id: ContentId, number: u32) -> Result<Outcome, Stop> {
+    fn commit_part(
+        self,
+        change: &mut StateChange<'_>,
+        upload_id: ContentId,
+        number: u32,
+    ) -> Result<Outcome, RuleError> {
         let open = change.open_parts(self.user, upload_id, number)?;
         let (content_id, size) = (self.id, self.sealed.size());
         let Some(sha256) = self.sealed.sha256() else {
@@ -223,7 +247,7 @@ impl Taken<'_> {
     }
 
     /// Commits the content for a restore. The rows that reference it follow later.
-    fn restore(self, change: &mut Change<'_>, backup: &Sha256, row: &[u8]) -> Result<Outcome, Stop> {
+    fn restore(self, change: &mut StateChange<'_>, backup: &Sha256, row: &[u8]) -> Result<Outcome, RuleError> {
         let mut restore = change.admit_backup(backup)?;
         let row = restored::content_row(change.store, row)?;
         restored::check_content(&row)?;
@@ -234,7 +258,7 @@ impl Taken<'_> {
         )?;
         let id = self.id;
         self.put(change, FileId(row.made_for.0))?;
-        change.unname_restored(id)?;
+        change.clear_restored_refs(id)?;
         restore.contents = restore.contents.saturating_add(1);
         restore.unnamed = restore.unnamed.saturating_add(1);
         tables::put_restore(change.store, &restore)?;

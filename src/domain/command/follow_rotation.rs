@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::Rotation;
-use crate::stop::{Stop, require};
+use crate::rows::SecretRotation;
+use crate::rule_error::{RuleError, require};
 use crate::{Outcome, RejectionKind, tables};
 
 record! {
@@ -10,24 +10,24 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct FollowRotation as "step of a change of the cluster secret" {
         /// The expected current state.
-        pub before: Rotation = 1,
+        pub before: SecretRotation = 1,
         /// The new state; `None` once the new secret is the only one.
-        pub next: Option<Rotation> = 2,
+        pub next: Option<SecretRotation> = 2,
     }
 }
 
-impl Act for FollowRotation {
+impl CommandHandler for FollowRotation {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let stands = tables::rotation(change.store)?;
-        if stands != self.next {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let current = tables::rotation(change.store)?;
+        if current != self.next {
             let detail = "the rotation of the cluster secret has already advanced";
-            require(stands == Some(self.before), RejectionKind::StaleState, detail)?;
+            require(current == Some(self.before), RejectionKind::StaleState, detail)?;
             tables::put_rotation(change.store, self.next.as_ref())?;
         }
         Ok(Outcome::Done)

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, tables};
 
 /// A command may touch about a thousand rows, and its last step can exceed this limit.
@@ -17,21 +17,21 @@ record! {
     }
 }
 
-impl Act for HandOver {
+impl CommandHandler for HandOver {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let limit = self.limit.clamp(1, MAX_ROWS);
         let mut rows = 0;
         for (user, removal) in tables::removals(change.store)? {
             if rows >= limit {
                 break;
             }
-            change.go_on_with_removal(user, removal, limit, &mut rows)?;
+            change.continue_removal(user, removal, limit, &mut rows)?;
         }
         let more = !tables::removals(change.store)?.is_empty();
         Ok(Outcome::Progress { rows, more })

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{Identity, User};
-use crate::stop::{Stop, require};
+use crate::rows::{OidcIdentity, User};
+use crate::rule_error::{RuleError, require};
 use crate::{Outcome, RejectionKind, rules, tables};
 
 record! {
@@ -10,14 +10,14 @@ record! {
     /// admin granted are unaffected.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct HeedIssuer as "word of an issuer" {
-        pub identity: Identity = 1,
+        pub identity: OidcIdentity = 1,
         pub admin: bool = 2,
         /// Names of the user's groups; at most 100. The user leaves all other groups that the provider granted.
         pub groups: Vec<String> = 3,
     }
 }
 
-impl Act for HeedIssuer {
+impl CommandHandler for HeedIssuer {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
@@ -25,19 +25,19 @@ impl Act for HeedIssuer {
     const BY_KEY: bool = false;
 
     /// Returns the account if it or its groups have changed.
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let detail = "the identity provider lists more than the maximum of 100 groups: have it send only the groups used in \
              this cluster";
         require(self.groups.len() <= rules::MAX_GROUPS_OF_USER, RejectionKind::InvalidRequest, detail)?;
-        let user = rules::identified(change.store, &self.identity)?;
-        let heard = rules::groups_by_issuer(change.store, user.user_id, &self.groups)?;
-        change.heed_groups(user.user_id, &heard)?;
-        let admin = match rules::admin_by_issuer(&user, self.admin) {
+        let user = rules::account_by_identity(change.store, &self.identity)?;
+        let changes = rules::group_changes_from_claims(change.store, user.user_id, &self.groups)?;
+        change.sync_provider_groups(user.user_id, &changes)?;
+        let admin = match rules::admin_change_from_claims(&user, self.admin) {
             Some(admin) => {
                 tables::put_user(change.store, &User { admin, admin_by_issuer: admin, ..user.clone() })?;
                 admin
             }
-            None if heard.is_change() => user.admin,
+            None if changes.is_change() => user.admin,
             None => return Ok(Outcome::Done),
         };
         Ok(Outcome::User { user_id: user.user_id, username: user.username, admin })

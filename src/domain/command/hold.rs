@@ -2,11 +2,11 @@
 //!
 //! A hold is in force as long as its row exists. Like a lock, it expires only when `Expire` is applied.
 
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows;
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 use crate::{HoldId, Outcome, RejectionKind, tables};
 
 /// The allowed duration per request. The limit of an hour bounds the space that a crashed backup wastes.
@@ -26,14 +26,14 @@ record! {
     }
 }
 
-impl Act for Hold {
+impl CommandHandler for Hold {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let bounded = TTL_MS.contains(&self.ttl_ms);
         require(bounded, RejectionKind::InvalidRequest, "the duration of a hold must be 1,000 to 3,600,000 ms")?;
         let id = self.hold_id;
@@ -49,7 +49,7 @@ impl Act for Hold {
                     "the backup's hold has expired, and data may have been garbage-collected: start the backup again",
                 ));
             }
-            None if tables::holds(change.store, MAX_HOLDS)? == MAX_HOLDS => {
+            None if tables::count_holds(change.store, MAX_HOLDS)? == MAX_HOLDS => {
                 return Err(reject(
                     RejectionKind::TooManyRequests,
                     "too many backups are running: wait until one has finished",
@@ -57,13 +57,13 @@ impl Act for Hold {
             }
             None => {
                 // A restore cannot handle a tree whose ownership is only partly transferred.
-                let whole = tables::removals(change.store)?.is_empty();
+                let no_removals = tables::removals(change.store)?.is_empty();
                 let detail = "an account is being removed: start the backup when `ringmaster users` no longer lists it";
-                require(whole, RejectionKind::TooManyRequests, detail)?;
+                require(no_removals, RejectionKind::TooManyRequests, detail)?;
                 change.now
             }
         };
-        let hold = rows::Hold { since, expires_at: change.now.plus_ms(self.ttl_ms) };
+        let hold = rows::GarbageHold { since, expires_at: change.now.plus_ms(self.ttl_ms) };
         tables::put_hold(change.store, id, &hold)?;
         Ok(Outcome::Done)
     }

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::Invite;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::SignupMode;
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
@@ -24,14 +24,14 @@ record! {
     }
 }
 
-impl Act for MakeInvite {
+impl CommandHandler for MakeInvite {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
         let closed = change.policy.signup() == SignupMode::Closed;
         let detail = "the policy's signup_mode is closed: add the account directly, or set signup_mode to invite";
@@ -44,9 +44,9 @@ impl Act for MakeInvite {
         )?;
         let taken = tables::invite(change.store, &self.hash)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this invitation already exists: create another one")?;
-        let few = tables::invites(change.store, MAX_INVITES)?.len() < MAX_INVITES;
+        let below_limit = tables::invites(change.store, MAX_INVITES)?.len() < MAX_INVITES;
         let detail = "there are already 256 pending invitations: revoke some, or wait until some expire";
-        require(few, RejectionKind::TooManyRequests, detail)?;
+        require(below_limit, RejectionKind::TooManyRequests, detail)?;
         let invite = Invite {
             made_by: self.user,
             expires_at: change.now.plus_ms(self.ttl_ms),

@@ -1,9 +1,9 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::SweepKind;
-use crate::safe_mode::{self, Evidence, SafeModeReason};
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
+use crate::safe_mode::{self, SafeModeEvidence, SafeModeReason};
 use crate::tables::{self, keys};
 use crate::{Outcome, RejectionKind, Table, UserId, id_floor, rules};
 
@@ -18,14 +18,14 @@ record! {
     }
 }
 
-impl Act for LeaveSafeMode {
+impl CommandHandler for LeaveSafeMode {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.admin)?;
         let causes = safe_mode::causes(change.store)?;
         if let Some(new) = causes.iter().find(|cause| !self.accepted.contains(&cause.reason)) {
@@ -34,12 +34,13 @@ impl Act for LeaveSafeMode {
         }
         if causes.is_empty() {
             if tables::schema(change.store)? >= Some(Schema::THIRD) {
-                let evidence = Evidence { confirmed_at: Some(change.now), ..safe_mode::evidence(change.store)? };
+                let evidence =
+                    SafeModeEvidence { confirmed_at: Some(change.now), ..safe_mode::evidence(change.store)? };
                 safe_mode::put_evidence(change.store, &evidence)?;
             }
             return Ok(Outcome::Done);
         }
-        let Evidence { mut era, highest_era_seen, .. } = safe_mode::evidence(change.store)?;
+        let SafeModeEvidence { mut era, highest_era_seen, .. } = safe_mode::evidence(change.store)?;
         if causes.iter().any(|cause| cause.reason.is_rewind()) {
             // File servers store the era, so the next rollback learns this floor even if the clock has been set back.
             era = era.max(highest_era_seen).saturating_add(1).max(id_floor::id_floor(change.store)?);
@@ -48,7 +49,10 @@ impl Act for LeaveSafeMode {
             // A leader that had lost rows may have finished a sweep without seeing every file.
             change.begin_sweep(SweepKind::Copies)?;
         }
-        safe_mode::put_evidence(change.store, &Evidence { era, accepted_at: change.now, ..Evidence::default() })?;
+        safe_mode::put_evidence(
+            change.store,
+            &SafeModeEvidence { era, accepted_at: change.now, ..SafeModeEvidence::default() },
+        )?;
         change.store.delete(Table::Meta, keys::meta::SAFE_MODE)?;
         Ok(Outcome::Done)
     }

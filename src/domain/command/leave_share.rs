@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
+use crate::rule_error::{RuleError, reject};
 use crate::rules;
-use crate::stop::{Stop, reject};
 use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, tables};
 
@@ -17,20 +17,20 @@ record! {
     }
 }
 
-impl Act for LeaveShare {
+impl CommandHandler for LeaveShare {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (receiver, entry) = match &self.group {
             Some(name) => {
                 let (group, _) = rules::managed_group(change.store, self.user, name)?;
-                (group.grantee(), rules::find(change.store, self.user, &self.file)?)
+                (group.grantee(), rules::find_unchecked(change.store, self.user, &self.file)?)
             }
-            None => (self.user, rules::reach(change.store, self.user, &self.file)?.entry),
+            None => (self.user, rules::resolve(change.store, self.user, &self.file)?.entry),
         };
         if tables::grant(change.store, receiver, entry.file_id)?.is_none() {
             // An admin may have no access to the entry, and must not learn that it exists.

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{Identity, User};
-use crate::stop::{Stop, reject, require};
+use crate::rows::{OidcIdentity, User};
+use crate::rule_error::{RuleError, reject, require};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -10,21 +10,21 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LinkIdentity as "linking of an identity" {
         pub user: UserId = 1,
-        pub identity: Identity = 2,
+        pub identity: OidcIdentity = 2,
     }
 }
 
-impl Act for LinkIdentity {
+impl CommandHandler for LinkIdentity {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let user = rules::account(change.store, self.user)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let user = rules::logged_in_account(change.store, self.user)?;
         rules::check_identity(&self.identity)?;
-        match tables::identified(change.store, &self.identity)? {
+        match tables::user_id_by_identity(change.store, &self.identity)? {
             Some(own) if own == self.user => return Ok(Outcome::Done),
             Some(_) => {
                 let detail = "this identity is linked to another account: log in with single sign-on, and unlink that account \

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::{FileRef, NewLock};
 use crate::{Outcome, UserId, rules};
 
@@ -15,19 +15,19 @@ record! {
     }
 }
 
-impl Act for Lock {
+impl CommandHandler for Lock {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_new_lock(&self.lock)?;
-        let mut reached = rules::reach(change.store, self.user, &self.file)?;
-        rules::check_may_lock(&reached)?;
-        let above = reached.above.iter().copied();
-        let lock = change.take_lock(self.user, &mut reached.entry, above, &self.lock)?;
-        Ok(Outcome::Locked { file_id: reached.entry.file_id, fence: lock.fence, expires_at: lock.wall_expires_at })
+        let mut resolved = rules::resolve(change.store, self.user, &self.file)?;
+        rules::check_may_lock(&resolved)?;
+        let above = resolved.ancestors.iter().copied();
+        let lock = change.take_lock(self.user, &mut resolved.entry, above, &self.lock)?;
+        Ok(Outcome::Locked { file_id: resolved.entry.file_id, fence: lock.fence, expires_at: lock.wall_expires_at })
     }
 }

@@ -1,11 +1,11 @@
-use super::{Act, Schema};
-use crate::change::Built;
-use crate::change::Change;
-use crate::posix::{ChildRef, Edit, InodeKind, MAX_LINK_BYTES, Posix, PosixChange};
+use super::{CommandHandler, Schema};
+use crate::change::EditedContent;
+use crate::change::StateChange;
+use crate::posix::{ChildRef, ContentEdit, InodeKind, MAX_LINK_BYTES, PosixAttributes, PosixChange};
 use crate::record::declare::record;
-use crate::rows::{EntryKind, FileVersion, Lineage, Span};
-use crate::rules::Found;
-use crate::stop::{Stop, require};
+use crate::rows::{EntryKind, FileVersion, PatchLineage, SubtreeSpan};
+use crate::rule_error::{RuleError, require};
+use crate::rules::PathLookup;
 use crate::terms::NewExtent;
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
@@ -21,19 +21,19 @@ record! {
         /// The target of a symbolic link, or the content of a file. Never empty.
         pub data: Option<NewExtent> = 6,
         pub content_type: String = 7,
-        /// See `Lineage::writer`.
+        /// See `PatchLineage::writer`.
         pub writer: u64 = 8,
     }
 }
 
-impl Act for MakeInode {
+impl CommandHandler for MakeInode {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let size = self.data.as_ref().map_or(0, |data| data.size);
         let fits = match self.kind {
             InodeKind::File => true,
@@ -44,19 +44,20 @@ impl Act for MakeInode {
             "a symbolic link needs a target of 1 to 4,095 bytes; directories and special files have no content";
         require(fits, RejectionKind::InvalidRequest, detail)?;
         let (parent, at) = rules::child_path(change.store, self.user, &self.at)?;
-        let spot = rules::spot(change.store, self.user, &at, &change.shown)?;
+        let vacant = rules::vacant_path(change.store, self.user, &at, &change.lock_tokens)?;
         change.check_held(self.user)?;
-        let access = spot.access;
+        let access = vacant.access;
         let mut entry = if self.kind == InodeKind::Directory {
             rules::denied_operations::check_new_directory(change.store, self.user, &at)?;
-            change.create(&spot, EntryKind::Directory(Span::default()))?
+            change.create(&vacant, EntryKind::Directory(SubtreeSpan::default()))?
         } else {
             if self.kind == InodeKind::File && self.data.is_none() {
                 rules::denied_operations::check_new_inode(change.store, self.user, &at)?;
             }
             rules::check_content_type(&self.content_type)?;
-            let edit = Edit { append: size, data: self.data.clone(), max_size: size, ..Edit::default() };
-            let Built { content_id, size, sha256 } = change.edit_content(None, &edit, self.at.parent, spot.owner)?;
+            let edit = ContentEdit { append: size, data: self.data.clone(), max_size: size, ..ContentEdit::default() };
+            let EditedContent { content_id, size, sha256 } =
+                change.edit_content(None, &edit, self.at.parent, vacant.owner)?;
             let first = |version| FileVersion {
                 content_id,
                 size,
@@ -65,16 +66,16 @@ impl Act for MakeInode {
                 marker: false,
                 ..FileVersion::delete_marker(version, self.user)
             };
-            change.place_file(Found::Nothing(spot), None, self.user, first)?.0
+            change.place_file(PathLookup::Vacant(vacant), None, self.user, first)?.0
         };
         if let EntryKind::File(file) = &mut entry.kind {
             // Both are known only now: a name with a delete marker keeps its id and continues its version numbers.
-            file.current.lineage = Some(Lineage { origin: file.current.version, writer: self.writer });
-            let mut content = tables::known_content(change.store, file.current.content_id)?;
+            file.current.lineage = Some(PatchLineage { origin: file.current.version, writer: self.writer });
+            let mut content = tables::require_content(change.store, file.current.content_id)?;
             content.made_for = entry.file_id;
             tables::put_content(change.store, file.current.content_id, &content)?;
         }
-        let base = Posix { kind: self.kind, rdev: self.rdev, ..entry.posix() };
+        let base = PosixAttributes { kind: self.kind, rdev: self.rdev, ..entry.posix() };
         entry.set_version_mtime(self.set.mtime);
         change.set_posix(&mut entry, base, &self.set)?;
         let parents = vec![change.touch_directory(self.at.parent, self.set.ctime)?.inode(change.store, parent.access)?];

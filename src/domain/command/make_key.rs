@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{LinkTerms, ProgramKey};
-use crate::stop::{Stop, require};
+use crate::rows::{AccessKeyRow, LinkTerms};
+use crate::rule_error::{RuleError, require};
 use crate::terms::FileRef;
 use crate::{AccessKey, Outcome, Permission, RejectionKind, UserId, rules, tables};
 
@@ -23,56 +23,56 @@ record! {
         pub ttl_ms: Option<u64> = 7,
         /// The conditions of a link, such as a password. A key with terms works only as that link.
         pub terms: Option<LinkTerms> = 8,
-        /// See [`ProgramKey::manage`]. It needs write permission.
+        /// See [`AccessKeyRow::manage`]. It needs write permission.
         pub manage: bool = 9 since Schema::SECOND,
-        /// The ID of an imported key, from which [`ProgramKey::key_of`] derives `access_key`.
+        /// The ID of an imported key, from which [`AccessKeyRow::key_of`] derives `access_key`.
         pub imported_id: Option<String> = 10 since Schema::SECOND,
     }
 }
 
 impl MakeKey {
-    fn check_options(&self) -> Result<(), Stop> {
+    fn check_options(&self) -> Result<(), RuleError> {
         let invalid = RejectionKind::InvalidRequest;
         let is_plain = !self.manage && self.imported_id.is_none();
         require(is_plain || self.terms.is_none(), invalid, "a link cannot be imported or have the manage right")?;
         let detail = "a read-only key cannot have the manage right: give it write permission";
         require(!self.manage || self.permission == Permission::Write, invalid, detail)?;
-        let is_derived = self.imported_id.as_deref().is_none_or(|id| ProgramKey::key_of(id) == Some(self.access_key));
-        require(is_derived, invalid, ProgramKey::ID_RULE)
+        let is_derived = self.imported_id.as_deref().is_none_or(|id| AccessKeyRow::key_of(id) == Some(self.access_key));
+        require(is_derived, invalid, AccessKeyRow::ID_RULE)
     }
 }
 
-impl Act for MakeKey {
+impl CommandHandler for MakeKey {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        rules::account(change.store, self.user)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        rules::logged_in_account(change.store, self.user)?;
         rules::check_key(&self.name, &self.sealed)?;
         rules::check_key_ttl(self.ttl_ms)?;
         rules::check_link_terms(self.terms.as_ref(), self.bound_to.is_some(), self.permission)?;
         self.check_options()?;
-        let taken = tables::program_key(change.store, self.access_key)?.is_some();
+        let taken = tables::access_key(change.store, self.access_key)?.is_some();
         require(!taken, RejectionKind::AlreadyExists, "this access key already exists: create another")?;
-        let few = tables::keys_of(change.store, self.user, rules::MAX_KEYS)?.len() < rules::MAX_KEYS;
+        let below_limit = tables::keys_of(change.store, self.user, rules::MAX_KEYS)?.len() < rules::MAX_KEYS;
         let detail = "you have reached the limit of 128 access keys and links: revoke one first";
-        require(few, RejectionKind::TooManyRequests, detail)?;
+        require(below_limit, RejectionKind::TooManyRequests, detail)?;
         let (mut bound_to, mut bound_deletions) = (None, 0);
         if let Some(file) = &self.bound_to {
-            let mut reached = rules::reach(change.store, self.user, file)?;
+            let mut resolved = rules::resolve(change.store, self.user, file)?;
             if self.terms.as_ref().is_some_and(|terms| terms.uploads.is_some()) {
                 let detail = "an upload link needs a directory, and this is a file";
-                require(reached.entry.is_directory(), RejectionKind::InvalidRequest, detail)?;
+                require(resolved.entry.is_directory(), RejectionKind::InvalidRequest, detail)?;
                 let detail = "an upload link needs write access to the directory: ask its owner for write permission";
-                require(reached.may_write(), RejectionKind::Forbidden, detail)?;
+                require(resolved.may_write(), RejectionKind::Forbidden, detail)?;
             }
-            change.keep(&mut reached.entry)?;
-            (bound_to, bound_deletions) = (Some(reached.entry.file_id), reached.entry.deletions);
+            change.make_explicit(&mut resolved.entry)?;
+            (bound_to, bound_deletions) = (Some(resolved.entry.file_id), resolved.entry.deletions);
         }
-        let row = ProgramKey {
+        let row = AccessKeyRow {
             user: self.user,
             name: self.name.clone(),
             bound_to,
@@ -87,7 +87,7 @@ impl Act for MakeKey {
             imported_id: self.imported_id.clone(),
             bound_deletions,
         };
-        tables::put_program_key(change.store, self.access_key, &row)?;
+        tables::put_access_key(change.store, self.access_key, &row)?;
         Ok(Outcome::Key { access_key: self.access_key, expires_at: row.wall_expires_at })
     }
 }

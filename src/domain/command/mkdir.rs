@@ -1,9 +1,9 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{EntryKind, Retention, Span};
-use crate::rules::Found;
-use crate::stop::Stop;
+use crate::rows::{EntryKind, Retention, SubtreeSpan};
+use crate::rule_error::RuleError;
+use crate::rules::PathLookup;
 use crate::terms::PathRef;
 use crate::{Outcome, UserId, rules, tables};
 
@@ -22,35 +22,35 @@ record! {
     }
 }
 
-impl Act for Mkdir {
+impl CommandHandler for Mkdir {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        if let Found::Entry(mut there) = rules::look(change.store, self.user, &self.at)?
-            && there.entry.implicit
-            && there.may_write()
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        if let PathLookup::Entry(mut existing) = rules::lookup_path(change.store, self.user, &self.at)?
+            && existing.entry.implicit
+            && existing.may_write()
         {
             change.check_held(self.user)?;
-            change.keep(&mut there.entry)?;
-            return change.stat(&there.entry, there.path, there.access);
+            change.make_explicit(&mut existing.entry)?;
+            return change.stat(&existing.entry, existing.path, existing.access);
         }
-        let spot = rules::spot(change.store, self.user, &self.at, &change.shown)?;
+        let vacant = rules::vacant_path(change.store, self.user, &self.at, &change.lock_tokens)?;
         change.check_held(self.user)?;
         rules::denied_operations::check_new_directory(change.store, self.user, &self.at)?;
-        let entry = change.create(&spot, EntryKind::Directory(Span::default()))?;
+        let entry = change.create(&vacant, EntryKind::Directory(SubtreeSpan::default()))?;
         #[cfg(feature = "next-schema")]
         if let Some(text) = &self.label {
             super::label::put(change, entry.file_id, text)?;
         }
         if self.keeps_nothing {
-            rules::check_more_retention(change.store, spot.owner)?;
-            let row = Retention { owner: spot.owner, versions_keep: Some(0), versions_ms: None, trash_ms: Some(0) };
+            rules::check_retention_count(change.store, vacant.owner)?;
+            let row = Retention { owner: vacant.owner, versions_keep: Some(0), versions_ms: None, trash_ms: Some(0) };
             tables::put_retention(change.store, entry.file_id, &row)?;
         }
-        change.stat(&entry, spot.path, spot.access)
+        change.stat(&entry, vacant.path, vacant.access)
     }
 }

@@ -6,14 +6,14 @@ mod classes;
 use super::Fault;
 use std::fmt;
 
-use super::change::Change;
-use super::record::{Choice, Fields, Schema, Value, Writer, bad, write_present};
+use super::change::StateChange;
+use super::record::{FieldReader, RecordEnum, RecordValue, RecordWriter, Schema, bad, write_present};
 use super::response::Outcome;
-use super::stop::Stop;
+use super::rule_error::RuleError;
 
 /// The properties and the effect of a command. Each does bounded work (at most about a thousand rows), because the
 /// whole cluster waits while it is applied.
-pub(crate) trait Act: Value {
+pub(crate) trait CommandHandler: RecordValue {
     /// The minimum cluster schema at which the command may be proposed.
     const SINCE: Schema;
     /// Whether the command is idempotent without an idempotency key. Most user commands are not: a repetition would be
@@ -32,7 +32,7 @@ pub(crate) trait Act: Value {
     ///
     /// # Errors
     /// A rejection is an ordinary result; a fault stops the process.
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop>;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError>;
 }
 
 /// Declares all commands. Each line has the form `module: Type = tag`, where the tag identifies the command in the log.
@@ -62,50 +62,50 @@ macro_rules! commands {
         impl Command {
             /// Whether the command is idempotent without an idempotency key.
             pub const fn is_repeatable(&self) -> bool {
-                match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::REPEATABLE,)* }
+                match self { $($(#[$meta])* Self::$name(_) => <$name as CommandHandler>::REPEATABLE,)* }
             }
 
             /// Whether the command is accepted during a restore.
             pub(crate) const fn is_taken_while_restoring(&self) -> bool {
-                match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::WHILE_RESTORING,)* }
+                match self { $($(#[$meta])* Self::$name(_) => <$name as CommandHandler>::WHILE_RESTORING,)* }
             }
 
             /// Whether the command is accepted while the directory's disks are nearly full.
             pub const fn is_taken_while_full(&self) -> bool {
-                match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::WHILE_FULL,)* }
+                match self { $($(#[$meta])* Self::$name(_) => <$name as CommandHandler>::WHILE_FULL,)* }
             }
 
             /// Whether an access key with write permission may run the command.
             pub const fn is_for_programs(&self) -> bool {
-                match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::BY_KEY,)* }
+                match self { $($(#[$meta])* Self::$name(_) => <$name as CommandHandler>::BY_KEY,)* }
             }
 
-            pub(crate) fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+            pub(crate) fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
                 match self { $($(#[$meta])* Self::$name(command) => command.act(change),)* }
             }
         }
 
-        impl Choice for Command {
+        impl RecordEnum for Command {
             const FIRST: u32 = super::record::declare::least(&[$($(#[$meta])* $tag),*]);
 
-            fn write_choice(&self, out: &mut Writer) {
+            fn write_choice(&self, out: &mut RecordWriter) {
                 match self {
                     $($(#[$meta])* Self::$name(command) => {
-                        out.needs(<$name as Act>::SINCE);
+                        out.needs(<$name as CommandHandler>::SINCE);
                         write_present(command, $tag, out);
                     })*
                 }
             }
 
-            fn read_choice(fields: &mut Fields<'_>) -> Result<Self, Fault> {
+            fn read_choice(fields: &mut FieldReader<'_>) -> Result<Self, Fault> {
                 let unknown = || {
                     Fault("a command that this release does not know: run the release that wrote it, or a newer one".to_owned())
                 };
                 match fields.peek() {
                     $($(#[$meta])* Some($tag) => {
-                        fields.needs(<$name as Act>::SINCE);
+                        fields.needs(<$name as CommandHandler>::SINCE);
                         let payload = fields.take($tag)?.ok_or_else(unknown)?;
-                        Ok(Self::$name(<$name as Value>::take(payload)?))
+                        Ok(Self::$name(<$name as RecordValue>::take(payload)?))
                     })*
                     Some(_) => Err(unknown()),
                     None => Err(bad("command")),
@@ -115,14 +115,14 @@ macro_rules! commands {
     };
 }
 
-pub use await_return::MAX_AWAITED_MS;
+pub use await_return::MAX_RESTART_MS;
 pub(crate) use classes::NewBlobs;
-pub use end_credentials::MOST_ENDED;
-pub(crate) use expire::MAX_ENDINGS;
+pub use end_credentials::MAX_REVOKED_USERS;
+pub(crate) use expire::MAX_EXPIRIES;
 #[cfg(feature = "next-schema")]
 pub(crate) use label::of as label_of;
-pub use quarantine::Orphan;
-pub use raise_schema::Raised;
+pub use quarantine::OrphanCopy;
+pub use raise_schema::TargetSchema;
 
 commands! {
     bootstrap: Bootstrap = 10,

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, backup_retention};
 
 record! {
@@ -10,14 +10,14 @@ record! {
     pub struct NoteBackup as "note of a backup" {}
 }
 
-impl Act for NoteBackup {
+impl CommandHandler for NoteBackup {
     const SINCE: Schema = Schema::THIRD;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         backup_retention::note_backup(change.store, change.now)?;
         Ok(Outcome::Done)
     }

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, tables};
 
 record! {
@@ -10,14 +10,14 @@ record! {
     pub struct NoteClock as "reading of the clocks" {}
 }
 
-impl Act for NoteClock {
+impl CommandHandler for NoteClock {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         tables::note_clock(change.store, change.now, change.wall)?;
         Ok(Outcome::Done)
     }

@@ -1,14 +1,14 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
+use crate::rule_error::{RuleError, require};
 use crate::safe_mode::{self, SentPosition};
-use crate::stop::{Stop, require};
 use crate::tables::{self, MAX_SERVERS};
 use crate::{Outcome, RejectionKind, ServerId};
 
 record! {
-    /// Records a log position before it is sent to file servers. A server that holds a later position than its record has
-    /// received it from a history that this state lacks.
+    /// Records a log position before it is sent to file servers. A server that holds a later position than its record
+    /// has received it from a history that this state lacks.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct NotePositions as "note of log positions" {
         pub era: u64 = 1,
@@ -18,14 +18,14 @@ record! {
     }
 }
 
-impl Act for NotePositions {
+impl CommandHandler for NotePositions {
     const SINCE: Schema = Schema::THIRD;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         require(self.servers.len() <= MAX_SERVERS, RejectionKind::InvalidRequest, "too many file servers are listed")?;
         let is_current = self.era == safe_mode::era(change.store)? && !safe_mode::is_rolled_back(change.store)?;
         require(is_current, RejectionKind::StaleState, "a rollback was detected after the position was read")?;

@@ -1,10 +1,10 @@
-use super::{Act, Schema};
-use crate::change::Change;
-use crate::posix::Edit;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
+use crate::posix::ContentEdit;
 use crate::record::declare::record;
 use crate::rows::Draft;
-use crate::stop::{Stop, reject, require};
-use crate::tables::Counter;
+use crate::rule_error::{RuleError, reject, require};
+use crate::tables::IdCounter;
 use crate::terms::{FileRef, Precondition};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
@@ -20,25 +20,25 @@ record! {
     }
 }
 
-impl Act for OpenDraft {
+impl CommandHandler for OpenDraft {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let reached = rules::reach(change.store, self.user, &self.file)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let resolved = rules::resolve(change.store, self.user, &self.file)?;
         let detail = "you have read-only access to this file: ask its owner for write permission";
-        require(reached.may_write(), RejectionKind::Forbidden, detail)?;
-        let entry = &reached.entry;
+        require(resolved.may_write(), RejectionKind::Forbidden, detail)?;
+        let entry = &resolved.entry;
         let file =
             entry.file().ok_or_else(|| reject(RejectionKind::InvalidRequest, "this is a directory, not a file"))?;
         rules::check_precondition(entry, self.precondition.as_ref())?;
         let (base, content_id, size) = if self.empty {
-            (None, change.edit_content(None, &Edit::default(), entry.file_id, entry.owner)?.content_id, 0)
+            (None, change.edit_content(None, &ContentEdit::default(), entry.file_id, entry.owner)?.content_id, 0)
         } else {
-            change.name_content(file.current.content_id)?;
+            change.add_content_ref(file.current.content_id)?;
             (Some(file.current.version), file.current.content_id, file.current.size)
         };
         let draft = Draft {
@@ -53,7 +53,7 @@ impl Act for OpenDraft {
             losses: tables::losses(change.store)?,
             expires_at: change.now,
         };
-        let id = Counter::File.take(change.store)?;
+        let id = IdCounter::File.take(change.store)?;
         change.save_draft(self.user, id, draft, false)
     }
 }

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::Token;
-use crate::stop::{Stop, require};
+use crate::rows::SessionRow;
+use crate::rule_error::{RuleError, require};
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 record! {
@@ -15,7 +15,7 @@ record! {
     }
 }
 
-impl Act for OpenSession {
+impl CommandHandler for OpenSession {
     const SINCE: Schema = Schema::FIRST;
     // Each login has a fresh token, so a repeated token identifies a retry.
     const REPEATABLE: bool = true;
@@ -24,15 +24,15 @@ impl Act for OpenSession {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        rules::account(change.store, self.user)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        rules::logged_in_account(change.store, self.user)?;
         if let Some(token) = tables::token(change.store, &self.token_hash)? {
             // The login is being retried after its response was lost.
             require(token.user == self.user, RejectionKind::StaleState, "this token is already in use: log in again")?;
             return Ok(Outcome::Session { expires_at: token.wall_expires_at });
         }
         let ttl_ms = change.policy.session_ttl_ms;
-        let token = Token {
+        let token = SessionRow {
             user: self.user,
             expires_at: change.now.plus_ms(ttl_ms),
             wall_expires_at: change.wall_in(ttl_ms),

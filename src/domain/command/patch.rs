@@ -1,9 +1,9 @@
-use super::{Act, Schema};
-use crate::change::Change;
-use crate::posix::{Edit, InodeKind, Posix, PosixChange};
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
+use crate::posix::{ContentEdit, InodeKind, PosixAttributes, PosixChange};
 use crate::record::declare::record;
 use crate::rows::{Draft, EntryKind};
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{FileId, Outcome, RejectionKind, UserId, Version, id_floor, rules, tables};
 
@@ -13,14 +13,14 @@ record! {
     pub struct Patch as "patch" {
         pub user: UserId = 1,
         pub file: FileRef = 2,
-        pub edit: Edit = 3,
+        pub edit: ContentEdit = 3,
         /// The edit applies to this draft of the file instead of its current content, and the draft ends.
         pub draft: Option<u64> = 4,
         /// `mtime` defaults to the time of the commit.
         pub set: PosixChange = 5,
-        /// See `Lineage::writer`.
+        /// See `PatchLineage::writer`.
         pub writer: u64 = 6,
-        /// The file must still have this `Lineage::origin`: others may have patched it, but not replaced it.
+        /// The file must still have this `PatchLineage::origin`: others may have patched it, but not replaced it.
         pub origin: Option<Version> = 7,
         /// This lease must not have ended.
         pub lease: Option<u64> = 8,
@@ -31,20 +31,20 @@ record! {
     }
 }
 
-impl Act for Patch {
+impl CommandHandler for Patch {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (precondition, tokens) = (self.precondition.as_ref(), change.tokens(self.lock.as_ref()));
-        let mut reached = rules::allow_update(change.store, self.user, &self.file, precondition, tokens)?;
-        let (id, posix) = (reached.entry.file_id, reached.entry.posix());
+        let mut resolved = rules::allow_update(change.store, self.user, &self.file, precondition, tokens)?;
+        let (id, posix) = (resolved.entry.file_id, resolved.entry.posix());
         let detail = "a symbolic link or a special file cannot be patched: replace it";
         require(posix.kind == InodeKind::File, RejectionKind::InvalidRequest, detail)?;
-        let file = reached.entry.file().ok_or_else(rules::not_found)?;
+        let file = resolved.entry.file().ok_or_else(rules::not_found)?;
         let (current, survivor) = (&file.current, id_floor::survivor(change.store, id, file)?);
         let detail = "the file was replaced after it was opened: open it again";
         require(self.origin.is_none_or(|origin| origin == current.origin()), RejectionKind::VersionConflict, detail)?;
@@ -59,26 +59,34 @@ impl Act for Patch {
             Some(draft) => (draft.content_id, draft.shared, draft.shared_end),
             None => (current.content_id, current.size, current.size),
         };
-        let built = change.edit_content(Some(base), &self.edit, id, reached.entry.owner)?;
-        change.check_patch_bytes(reached.entry.owner, built.size)?;
+        let built = change.edit_content(Some(base), &self.edit, id, resolved.entry.owner)?;
+        change.check_patch_bytes(resolved.entry.owner, built.size)?;
         self.draft.map(|draft| change.end_draft(self.user, draft)).transpose()?;
         let (shared, _) = rules::still_shared(&self.edit, shared, shared_end);
-        change.patch_version((self.user, self.writer), &mut reached, built, shared)?;
-        if let EntryKind::File(file) = &mut reached.entry.kind {
+        change.patch_version((self.user, self.writer), &mut resolved, built, shared)?;
+        if let EntryKind::File(file) = &mut resolved.entry.kind {
             file.survivor = survivor;
         }
-        if reached.entry.posix.is_some() || self.set != PosixChange::default() {
-            reached.entry.set_version_mtime(self.set.mtime);
-            change.set_posix(&mut reached.entry, Posix { mtime: change.wall.into(), ..posix }, &self.set)?;
+        if resolved.entry.posix.is_some() || self.set != PosixChange::default() {
+            resolved.entry.set_version_mtime(self.set.mtime);
+            change.set_posix(&mut resolved.entry, PosixAttributes { mtime: change.wall.into(), ..posix }, &self.set)?;
         } else {
-            tables::put_entry(change.store, &reached.entry)?;
+            tables::put_entry(change.store, &resolved.entry)?;
         }
-        Ok(Outcome::Inode { inode: Box::new(reached.entry.inode(change.store, reached.access)?), parents: Vec::new() })
+        Ok(Outcome::Inode {
+            inode: Box::new(resolved.entry.inode(change.store, resolved.access)?),
+            parents: Vec::new(),
+        })
     }
 }
 
 impl Patch {
-    fn usable_draft(&self, change: &Change<'_>, file: FileId, current: Version) -> Result<Option<Draft>, Stop> {
+    fn usable_draft(
+        &self,
+        change: &StateChange<'_>,
+        file: FileId,
+        current: Version,
+    ) -> Result<Option<Draft>, RuleError> {
         let Some(id) = self.draft else { return Ok(None) };
         let draft = rules::own_draft(change.store, self.user, id)?;
         require(draft.file_id == file, RejectionKind::InvalidRequest, "the draft belongs to another file")?;

@@ -1,15 +1,15 @@
-use super::{Act, Schema};
-use crate::attributes::joined;
-use crate::change::{Change, parts_outcome};
+use super::{CommandHandler, Schema};
+use crate::attributes::merged;
+use crate::change::{StateChange, parts_outcome};
 use crate::record::declare::record;
 use crate::rows::{Content, Part};
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::NewContent;
 use crate::{ContentId, Outcome, UserId, rules, tables};
 
 record! {
     /// Stores a single-extent part of a multipart upload, replacing any part of the same number. A retry has no effect.
-    /// A larger part is an upload of its own, with `Purpose::Part`.
+    /// A larger part is an upload of its own, with `UploadPurpose::Part`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct PutPart as "part command" {
         pub user: UserId = 1,
@@ -21,18 +21,18 @@ record! {
     }
 }
 
-impl Act for PutPart {
+impl CommandHandler for PutPart {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (user, upload_id, new) = (self.user, self.upload_id, &self.content);
         let content_id = ContentId::of(new.blob_id);
         rules::check_part_number(self.number)?;
-        let (upload, parts, _) = change.known_parts(user, upload_id)?;
+        let (upload, parts, _) = change.multipart_upload(user, upload_id)?;
         let same = |part: Part| part.content_id == content_id;
         // A retry must succeed if the blob is already a part or a piece, or the sender would delete the blob.
         let ours = |content: Content| content.part_of == Some(upload_id);
@@ -46,7 +46,7 @@ impl Act for PutPart {
         rules::check_part_attributes(new.attributes.as_deref())?;
         let extent = change.admit(new)?;
         change.put_part_content(content_id, upload_id, extent)?;
-        let attributes = joined(new.attributes.as_deref(), None);
+        let attributes = merged(new.attributes.as_deref(), None);
         let part = Part { content_id, size: new.size, sha256: new.sha256, put_at: change.wall, attributes };
         change.place_part((user, upload_id), open, self.number, &part)
     }

@@ -5,12 +5,12 @@
 //! because only `Reap` changes these subtrees. New subtrees may sort before the cursor; they are found when the scan
 //! reaches the end and restarts.
 
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::{DOOMED, Dead};
-use crate::simulation::{RarePath, tuned_count};
-use crate::stop::Stop;
+use crate::rows::{DeadContent, REAP_PARENT};
+use crate::rule_error::RuleError;
+use crate::simulation::{DomainRarePath, tuned_count};
 use crate::tables::{self, keys};
 use crate::{ClusterTime, Fault, FileId, Outcome, Table};
 
@@ -18,7 +18,7 @@ use crate::{ClusterTime, Fault, FileId, Outcome, Table};
 const MAX_ROWS: u32 = 1000;
 /// Maximum scans per command. Entering a directory removes no row, and a restored tree may be deeper than any valid
 /// path.
-const MAX_LOOKS: u32 = 250;
+const MAX_SCANS: u32 = 250;
 /// A content's own row, and its row in the list of dead contents.
 const ROWS_OF_CONTENT: u32 = 2;
 
@@ -29,12 +29,12 @@ fn page_rows() -> usize {
 
 /// A directory under `REAP_PARENT` and a key of `Names`. All of the directory's entries before that key have been
 /// removed.
-struct Place {
+struct ReapCursor {
     directory: FileId,
     from: Vec<u8>,
 }
 
-impl Place {
+impl ReapCursor {
     fn start(directory: FileId) -> Self {
         Self { directory, from: keys::entry(directory).to_vec() }
     }
@@ -53,7 +53,7 @@ record! {
     }
 }
 
-impl Act for Reap {
+impl CommandHandler for Reap {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     // A deleted directory may be restored before its children.
@@ -61,55 +61,55 @@ impl Act for Reap {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let limit = self.limit.clamp(1, MAX_ROWS);
-        let (mut rows, mut looks) = (0, 0);
-        let mut place = match tables::reaped_through(change.store)? {
-            Some(from) => Place { directory: keys::read_name(&from)?.0, from },
-            None => Place::start(DOOMED),
+        let (mut rows, mut scans) = (0, 0);
+        let mut cursor = match tables::reaped_through(change.store)? {
+            Some(from) => ReapCursor { directory: keys::read_name(&from)?.0, from },
+            None => ReapCursor::start(REAP_PARENT),
         };
-        while rows < limit && looks < MAX_LOOKS {
-            looks += 1;
-            if !reap_from(change, &mut place, limit, &mut rows)? {
+        while rows < limit && scans < MAX_SCANS {
+            scans += 1;
+            if !reap_from(change, &mut cursor, limit, &mut rows)? {
                 tables::put_reaped_through(change.store, None)?;
-                let more = bury(change, limit, self.unread_before, &mut rows)?;
+                let more = reap_contents(change, limit, self.unread_before, &mut rows)?;
                 return Ok(Outcome::Progress { rows, more });
             }
         }
-        let doomed = place.directory != DOOMED || tables::has_children(change.store, DOOMED)?;
-        tables::put_reaped_through(change.store, doomed.then_some(place.from))?;
-        let more = doomed || !tables::dead(change.store, change.now, self.unread_before, 1)?.is_empty();
+        let has_pending = cursor.directory != REAP_PARENT || tables::has_children(change.store, REAP_PARENT)?;
+        tables::put_reaped_through(change.store, has_pending.then_some(cursor.from))?;
+        let more = has_pending || !tables::dead(change.store, change.now, self.unread_before, 1)?.is_empty();
         Ok(Outcome::Progress { rows: rows.max(u32::from(more)), more })
     }
 }
 
 /// Scans one page of the cursor's directory: removes files, descends into the first subdirectory or, if the directory
 /// is empty, removes it and ascends. Returns `false` if nothing is left to remove.
-fn reap_from(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, Fault> {
-    let children = tables::children_with_deleted(change.store, place.directory, &place.from, page_rows())?;
+fn reap_from(change: &mut StateChange<'_>, cursor: &mut ReapCursor, limit: u32, rows: &mut u32) -> Result<bool, Fault> {
+    let children = tables::children_with_deleted(change.store, cursor.directory, &cursor.from, page_rows())?;
     if children.is_empty() {
-        return leave(change, place, limit, rows);
+        return leave_directory(change, cursor, limit, rows);
     }
     for (key, id) in children {
         let Some(entry) = tables::entry(change.store, id)? else {
             // Remove a dangling name, which would otherwise block all later entries.
             change.store.delete(Table::Names, &key)?;
             *rows = rows.saturating_add(1);
-            place.from = keys::after(&key);
+            cursor.from = keys::after(&key);
             continue;
         };
         if entry.is_directory() {
-            *place = Place::start(id);
+            *cursor = ReapCursor::start(id);
             return Ok(true);
         }
         let removal = change.remove_entry(&entry, grants_within(limit.saturating_sub(*rows)))?;
         *rows = rows.saturating_add(removal.rows);
         if !removal.complete {
             // Resume at this entry. Skipping it would remove its directory as empty and orphan it.
-            place.from = key;
+            cursor.from = key;
             break;
         }
-        place.from = keys::after(&key);
+        cursor.from = keys::after(&key);
         if *rows >= limit {
             break;
         }
@@ -117,50 +117,65 @@ fn reap_from(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut 
     Ok(true)
 }
 
-fn leave(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, Fault> {
-    if place.directory == DOOMED {
-        let start = Place::start(DOOMED);
-        let started = place.from == start.from;
-        *place = start;
+fn leave_directory(
+    change: &mut StateChange<'_>,
+    cursor: &mut ReapCursor,
+    limit: u32,
+    rows: &mut u32,
+) -> Result<bool, Fault> {
+    if cursor.directory == REAP_PARENT {
+        let start = ReapCursor::start(REAP_PARENT);
+        let started = cursor.from == start.from;
+        *cursor = start;
         return Ok(!started);
     }
-    let Some(directory) = tables::entry(change.store, place.directory)? else {
-        *place = Place::start(DOOMED);
+    let Some(directory) = tables::entry(change.store, cursor.directory)? else {
+        *cursor = ReapCursor::start(REAP_PARENT);
         return Ok(true);
     };
     let key = tables::name_key(&directory);
     let removal = change.remove_entry(&directory, grants_within(limit.saturating_sub(*rows)))?;
     *rows = rows.saturating_add(removal.rows);
     if removal.complete {
-        *place = Place { directory: directory.parent, from: keys::after(&key) };
+        *cursor = ReapCursor { directory: directory.parent, from: keys::after(&key) };
     }
     Ok(true)
 }
 
 /// Releases the remaining extents of dead contents. Returns whether more are due.
-fn bury(change: &mut Change<'_>, limit: u32, unread_before: ClusterTime, rows: &mut u32) -> Result<bool, Fault> {
+fn reap_contents(
+    change: &mut StateChange<'_>,
+    limit: u32,
+    unread_before: ClusterTime,
+    rows: &mut u32,
+) -> Result<bool, Fault> {
     let before = *rows;
-    let more = bury_some(change, limit, unread_before, rows)?;
+    let more = reap_content_batch(change, limit, unread_before, rows)?;
     if *rows > before {
         tables::note_dead_from(change.store, change.now)?;
     }
     Ok(more)
 }
 
-fn bury_some(change: &mut Change<'_>, limit: u32, unread_before: ClusterTime, rows: &mut u32) -> Result<bool, Fault> {
+fn reap_content_batch(
+    change: &mut StateChange<'_>,
+    limit: u32,
+    unread_before: ClusterTime,
+    rows: &mut u32,
+) -> Result<bool, Fault> {
     for (due, id, row) in tables::dead(change.store, change.now, unread_before, page_rows())? {
         if *rows >= limit {
             return Ok(true);
         }
         if let Some(until) = tables::pinned_until(change.store, id)? {
-            RarePath::PinnedContentKept.reached();
+            DomainRarePath::PinnedContentKept.reached();
             let later = until.max(change.now.plus_ms(1000));
             tables::delete_dead(change.store, due, id)?;
-            tables::put_dead(change.store, later, id, &Dead { since: change.now, ..row })?;
+            tables::put_dead(change.store, later, id, &DeadContent { since: change.now, ..row })?;
             *rows = rows.saturating_add(ROWS_OF_CONTENT);
             continue;
         }
-        let (released, left) = change.bury(id, row, limit.saturating_sub(*rows) as usize)?;
+        let (released, left) = change.reap_content(id, row, limit.saturating_sub(*rows) as usize)?;
         *rows = rows.saturating_add(u32::try_from(released).unwrap_or(u32::MAX)).saturating_add(ROWS_OF_CONTENT);
         if let Some(left) = left {
             tables::put_dead(change.store, due, id, &left)?;

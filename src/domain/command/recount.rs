@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
+use crate::rule_error::RuleError;
 use crate::simulation::tuned_count;
-use crate::stop::Stop;
 use crate::{Outcome, ServerId, tables};
 
 /// Placements read per command, each with its extent.
@@ -17,14 +17,14 @@ record! {
     }
 }
 
-impl Act for Recount {
+impl CommandHandler for Recount {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let id = self.server_id;
         let idle = Outcome::Progress { rows: 0, more: false };
         let Some(mut server) = tables::server(change.store, id)? else { return Ok(idle) };

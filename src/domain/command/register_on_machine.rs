@@ -1,12 +1,13 @@
 use super::set_machine::check_machine;
-use super::{Act, RegisterServer, Schema};
+use super::{CommandHandler, RegisterServer, Schema};
 use crate::Outcome;
-use crate::change::Change;
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 
 record! {
-    /// Registers a file server together with its `server.machine`, so that no write counts it for another machine first.
+    /// Registers a file server together with its `server.machine`, so that no write counts it for another machine
+    /// first.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RegisterOnMachine as "registration on a machine" {
         pub server: RegisterServer = 1,
@@ -15,14 +16,14 @@ record! {
     }
 }
 
-impl Act for RegisterOnMachine {
+impl CommandHandler for RegisterOnMachine {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         check_machine(&self.machine)?;
         self.server.register(change, &self.machine)
     }

@@ -1,9 +1,9 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{Server, ServerState};
-use crate::stop::{Stop, require};
-use crate::tables::{self, Counter, MAX_SERVERS};
+use crate::rule_error::{RuleError, require};
+use crate::tables::{self, IdCounter, MAX_SERVERS};
 use crate::{Incarnation, Outcome, RejectionKind, ServerId, ServerUuid};
 
 const MAX_URL_BYTES: usize = 2048;
@@ -31,21 +31,21 @@ record! {
     }
 }
 
-impl Act for RegisterServer {
+impl CommandHandler for RegisterServer {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         self.register(change, "")
     }
 }
 
 impl RegisterServer {
     /// `machine` is the server's `server.machine`, or empty.
-    pub(super) fn register(&self, change: &mut Change<'_>, machine: &str) -> Result<Outcome, Stop> {
+    pub(super) fn register(&self, change: &mut StateChange<'_>, machine: &str) -> Result<Outcome, RuleError> {
         let invalid = RejectionKind::InvalidRequest;
         let plain = |text: &str, max: usize| text.len() <= max && !text.chars().any(char::is_control);
         let url = &self.url;
@@ -54,24 +54,24 @@ impl RegisterServer {
 
         let servers = tables::servers(change.store)?;
         let count = servers.len();
-        let known = servers.into_iter().find(|server| server.uuid == self.uuid);
-        if let Some(server) = &known
+        let existing = servers.into_iter().find(|server| server.uuid == self.uuid);
+        if let Some(server) = &existing
             && self.next.is_some()
             && self.next == server.previous
         {
             // A delayed registration that a later one has superseded changes nothing.
             return Ok(Outcome::Server { server_id: server.server_id, epoch: server.epoch });
         }
-        let was_eligible = known.as_ref().is_some_and(Server::is_eligible);
-        let mut server = match known {
+        let was_eligible = existing.as_ref().is_some_and(Server::is_eligible);
+        let mut server = match existing {
             Some(server) if server.state == ServerState::Down || self.is_new_epoch(&server) => {
                 tables::note_loss(change.store)?;
-                self.admit_back(change, server)
+                self.readmit(change, server)
             }
             Some(server) => server,
             None => {
                 require(count < MAX_SERVERS, invalid, "the cluster already has the maximum of 1,000 file servers")?;
-                newcomer(change, self.uuid)?
+                new_server(change, self.uuid)?
             }
         };
         server.url.clone_from(url);
@@ -93,16 +93,16 @@ impl RegisterServer {
 
     /// Whether the data directory continues from the last registration. A retry has the same `next`; a restored or
     /// cloned disk has an outdated `last`.
-    fn continues(&self, server: &Server) -> bool {
+    fn continues_incarnation(&self, server: &Server) -> bool {
         server.incarnation.is_none() || self.last == server.incarnation || self.next == server.incarnation
     }
 
     /// Readmits a server that was down or whose disk has changed. If it presents the latest incarnation, its disk holds
     /// the copies that the index references, and they count again at once or after `Confirm`. Otherwise it starts a new
     /// epoch, in which none of them counts.
-    fn admit_back(&self, change: &Change<'_>, server: Server) -> Server {
+    fn readmit(&self, change: &StateChange<'_>, server: Server) -> Server {
         let leaving = server.leaving && !server.is_empty();
-        let mut back = Server {
+        let mut returning = Server {
             state: if leaving { ServerState::Draining } else { ServerState::Up },
             full: false,
             down_since: None,
@@ -110,18 +110,18 @@ impl RegisterServer {
             leaving,
             ..server
         };
-        if self.last.is_none() || self.is_new_epoch(&back) {
-            back.renew(self.last.is_some() && self.continues(&back), change.now);
+        if self.last.is_none() || self.is_new_epoch(&returning) {
+            returning.begin_epoch(self.last.is_some() && self.continues_incarnation(&returning), change.now);
         }
-        back
+        returning
     }
 
     /// Whether the registration starts a new epoch. A retry keeps the epoch of the first attempt.
     fn is_new_epoch(&self, server: &Server) -> bool {
-        !self.continues(server) || (self.doubts && self.next != server.incarnation)
+        !self.continues_incarnation(server) || (self.doubts && self.next != server.incarnation)
     }
 }
 
-fn newcomer(change: &mut Change<'_>, uuid: ServerUuid) -> Result<Server, Stop> {
-    Ok(Server::new(ServerId(Counter::Server.take(change.store)?), uuid, change.now))
+fn new_server(change: &mut StateChange<'_>, uuid: ServerUuid) -> Result<Server, RuleError> {
+    Ok(Server::new(ServerId(IdCounter::Server.take(change.store)?), uuid, change.now))
 }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::injected_bug::{InjectedBug, is_injected};
 use crate::record::declare::record;
 use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, Placement, ServerState};
-use crate::simulation::RarePath;
-use crate::stop::{Stop, require, settle};
+use crate::rule_error::{RuleError, require, split_rejection};
+use crate::simulation::DomainRarePath;
 use crate::tables::{self, MAX_COPIES};
-use crate::terms::{MAX_REHOMES, NewHome, Slot};
+use crate::terms::{MAX_REHOMES, ReplicaSetChange, ReplicaSlot};
 use crate::{ExtentAt, Fault, Outcome, RejectionKind, Replica};
 
 record! {
@@ -20,11 +20,11 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Rehome as "rehoming" {
         /// 1 to `MAX_REHOMES`.
-        pub changes: Vec<NewHome> = 1,
+        pub changes: Vec<ReplicaSetChange> = 1,
     }
 }
 
-impl Act for Rehome {
+impl CommandHandler for Rehome {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
@@ -32,13 +32,13 @@ impl Act for Rehome {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let bounded = (1..=MAX_REHOMES).contains(&self.changes.len());
         require(bounded, RejectionKind::InvalidRequest, "one command must change the copies of 1 to 40 records")?;
         let (model, mut refused) = (change.redundancy()?, Vec::new());
         for (position, new) in self.changes.iter().enumerate() {
             if !rehome(change, model.as_ref(), new)? {
-                RarePath::MoveRefused.reached();
+                DomainRarePath::MoveRefused.reached();
                 refused.push(u32::try_from(position).unwrap_or(u32::MAX));
             }
         }
@@ -46,7 +46,11 @@ impl Act for Rehome {
     }
 }
 
-fn rehome(change: &mut Change<'_>, model: Option<&RedundancyModel>, new: &NewHome) -> Result<bool, Fault> {
+fn rehome(
+    change: &mut StateChange<'_>,
+    model: Option<&RedundancyModel>,
+    new: &ReplicaSetChange,
+) -> Result<bool, Fault> {
     let Some(mut extent) = tables::live_extent(change.store, new.at)? else { return Ok(false) };
     if is_injected(InjectedBug::EarlyDequeue)
         && let Some(copies) = extent.owed.take()
@@ -58,7 +62,7 @@ fn rehome(change: &mut Change<'_>, model: Option<&RedundancyModel>, new: &NewHom
     if extent.blob_id != new.blob_id || !same_rev {
         return Ok(false);
     }
-    let Some(replicas) = fill(change, &extent, &new.slots)? else { return Ok(false) };
+    let Some(replicas) = resolve_slots(change, &extent, &new.slots)? else { return Ok(false) };
     for replica in replicas.iter().filter(|replica| !extent.replicas.contains(replica)) {
         // A server has one placement per blob id. Two extents could share an id, although no node creates such extents.
         let placement = tables::placement(change.store, replica.server_id, extent.blob_id)?;
@@ -74,38 +78,42 @@ fn rehome(change: &mut Change<'_>, model: Option<&RedundancyModel>, new: &NewHom
     }
     let old = std::mem::replace(&mut extent.replicas, replicas);
     extent.placement_rev = extent.placement_rev.saturating_add(1);
-    exchange(change, new.at, &extent, &old)?;
+    update_placements(change, new.at, &extent, &old)?;
     change.settle_repair(new.at, extent)?;
     Ok(true)
 }
 
 /// Converts slots to replicas. Returns `None` if any slot is invalid.
-fn fill(change: &Change<'_>, extent: &Extent, slots: &[Slot]) -> Result<Option<Vec<Replica>>, Fault> {
+fn resolve_slots(
+    change: &StateChange<'_>,
+    extent: &Extent,
+    slots: &[ReplicaSlot],
+) -> Result<Option<Vec<Replica>>, Fault> {
     let mut replicas: Vec<Replica> = Vec::with_capacity(slots.len());
     for slot in slots {
-        let named = |server| extent.replicas.iter().find(|replica| replica.server_id == server).copied();
+        let existing = |server| extent.replicas.iter().find(|replica| replica.server_id == server).copied();
         let replica = match slot {
-            Slot::Kept(server) => named(*server),
-            Slot::Made(receipt) => settle(change.judge(extent.blob_id, receipt))?.ok(),
+            ReplicaSlot::Kept(server) => existing(*server),
+            ReplicaSlot::Made(receipt) => split_rejection(change.validate_receipt(extent.blob_id, receipt))?.ok(),
         };
         let Some(replica) = replica else { return Ok(None) };
         replicas.push(replica);
     }
     let servers: BTreeSet<_> = replicas.iter().map(|replica| replica.server_id).collect();
-    let shaped = (1..=usize::from(MAX_COPIES)).contains(&replicas.len()) && servers.len() == replicas.len();
-    Ok(shaped.then_some(replicas))
+    let is_valid = (1..=usize::from(MAX_COPIES)).contains(&replicas.len()) && servers.len() == replicas.len();
+    Ok(is_valid.then_some(replicas))
 }
 
 /// Whether the change is acceptable now, which may be long after it was planned:
 ///
 /// - It leaves at least as many healthy copies as there were, or as the policy asks for.
 /// - If no copy is healthy, it drops none, because any of them may be the last.
-/// - It leaves no more copies on servers that stay than the policy asks for. `copies` may have been lowered, and the sweep
-///   for that may have passed.
-/// - From schema 2, it puts a copy on a draining server only to gain one, and then drops none. That server may have been
-///   reported as empty and switched off.
-fn is_safe(change: &Change<'_>, old: &[Replica], new: &[Replica]) -> Result<bool, Fault> {
-    let before = change.counted(old)?;
+/// - It leaves no more copies on servers that stay than the policy asks for. `copies` may have been lowered, and the
+///   sweep for that may have passed.
+/// - From schema 2, it puts a copy on a draining server only to gain one, and then drops none. That server may have
+///   been reported as empty and switched off.
+fn is_safe(change: &StateChange<'_>, old: &[Replica], new: &[Replica]) -> Result<bool, Fault> {
+    let before = change.valid_copies(old)?;
     let drops = old.iter().any(|old| new.iter().all(|new| !same_copy(old, new)));
     let (mut after, mut staying) = (0, 0);
     let mut refills = false;
@@ -123,24 +131,29 @@ fn is_safe(change: &Change<'_>, old: &[Replica], new: &[Replica]) -> Result<bool
     Ok(after >= before.min(wanted) && staying <= wanted && (after > 0 || !drops))
 }
 
-fn exchange(change: &mut Change<'_>, at: ExtentAt, extent: &Extent, old: &[Replica]) -> Result<(), Fault> {
+fn update_placements(
+    change: &mut StateChange<'_>,
+    at: ExtentAt,
+    extent: &Extent,
+    old: &[Replica],
+) -> Result<(), Fault> {
     let blob = extent.blob_id;
     let changes = |(position, _): &(usize, &Replica)| old.get(*position) != extent.replicas.get(*position);
     for (position, replica) in old.iter().enumerate().filter(changes) {
-        change.count(blob, replica, position, extent.size, false)?;
+        change.count_copy(blob, replica, position, extent.size, false)?;
         let at_server = extent.replicas.iter().find(|new| new.server_id == replica.server_id);
         if at_server.is_none() {
             tables::delete_placement(change.store, replica.server_id, blob)?;
         }
         if at_server.is_none_or(|new| new.copy_id != replica.copy_id) {
-            change.list_garbage(replica.server_id, blob, replica.copy_id)?;
+            change.add_garbage(replica.server_id, blob, replica.copy_id)?;
         }
     }
     for (position, replica) in extent.replicas.iter().enumerate().filter(changes) {
         if !old.contains(replica) {
             tables::put_placement(change.store, replica.server_id, blob, &Placement { at, copy_id: replica.copy_id })?;
         }
-        change.count(blob, replica, position, extent.size, true)?;
+        change.count_copy(blob, replica, position, extent.size, true)?;
     }
     Ok(())
 }

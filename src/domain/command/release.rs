@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{HoldId, Outcome, tables};
 
 record! {
@@ -12,14 +12,14 @@ record! {
     }
 }
 
-impl Act for Release {
+impl CommandHandler for Release {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         if let Some(hold) = tables::hold(change.store, self.hold_id)? {
             tables::delete_hold(change.store, self.hold_id, &hold)?;
         }

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::tables::MAX_REMOVALS;
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
@@ -18,20 +18,20 @@ record! {
     }
 }
 
-impl Act for RemoveAccount {
+impl CommandHandler for RemoveAccount {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let admin = rules::admin(change.store, self.user)?;
-        let user = rules::named(change.store, &self.username)?;
+        let user = rules::account_by_name(change.store, &self.username)?;
         let own = "you cannot remove your own account: ask another admin";
         require(user.user_id != self.user, RejectionKind::Forbidden, own)?;
         let heir = match &self.heir {
-            Some(name) => rules::named(change.store, name)?,
+            Some(name) => rules::account_by_name(change.store, name)?,
             None => admin,
         };
         let other = "an account cannot inherit its own files: choose another user, or none";
@@ -46,7 +46,7 @@ impl Act for RemoveAccount {
         let wait = "16 accounts are already being removed, or this account is receiving the files of a removed account: try \
              again in a few minutes";
         require(!busy, RejectionKind::TooManyRequests, wait)?;
-        let backup = tables::holds(change.store, 1)? > 0;
+        let backup = tables::count_holds(change.store, 1)? > 0;
         require(!backup, RejectionKind::TooManyRequests, "a backup is in progress: try again when it has finished")?;
         change.begin_removal(user, &heir, self.heir.is_none().then_some(self.user))?;
         Ok(Outcome::Done)

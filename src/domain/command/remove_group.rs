@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules};
 
 record! {
@@ -14,16 +14,16 @@ record! {
     }
 }
 
-impl Act for RemoveGroup {
+impl CommandHandler for RemoveGroup {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
-        let (id, group, _) = rules::group_of(change.store, self.user, &self.name)?;
+        let (id, group, _) = rules::visible_group(change.store, self.user, &self.name)?;
         change.remove_group(id, &group)?;
         Ok(Outcome::Done)
     }

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::MemberKey;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, ServerId, rules, tables};
 
 record! {
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for RemoveServer {
+impl CommandHandler for RemoveServer {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let id = self.server_id;
         let Some(server) = tables::server(change.store, id)? else { return Ok(Outcome::Done) };
         rules::check_removable(&server)?;

@@ -1,9 +1,9 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::Lock;
+use crate::rule_error::RuleError;
 use crate::rules;
-use crate::stop::Stop;
 use crate::terms::LockProof;
 use crate::{Outcome, UserId, tables};
 
@@ -18,7 +18,7 @@ record! {
     }
 }
 
-impl Act for Renew {
+impl CommandHandler for Renew {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
@@ -26,10 +26,10 @@ impl Act for Renew {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_lock_ttl(self.ttl_ms)?;
         let (file_id, lock) = rules::held_lock(change.store, self.user, &self.lock)?;
-        rules::check_may_lock(&rules::reach_id(change.store, self.user, file_id)?)?;
+        rules::check_may_lock(&rules::resolve_id(change.store, self.user, file_id)?)?;
         tables::delete_lock(change.store, file_id, &lock)?;
         let lock = Lock {
             ttl_ms: self.ttl_ms,

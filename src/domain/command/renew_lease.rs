@@ -1,15 +1,15 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::posix::LEASE_MS;
 use crate::record::declare::record;
 use crate::rows::Lease;
-use crate::stop::{Stop, require};
-use crate::tables::{self, Counter, Ending, MAX_LEASES};
+use crate::rule_error::{RuleError, require};
+use crate::tables::{self, ExpiryTarget, IdCounter, MAX_LEASES};
 use crate::{FileId, Outcome, ReadStore, RejectionKind, UserId, rules};
 
 record! {
-    /// Renews a lease, or opens one if none is named. A lease with a lock that its user could not take now is left to expire.
-    /// If checking all its files takes too much work, successive renewals check them in turn.
+    /// Renews a lease, or opens one if none is named. A lease with a lock that its user could not take now is left to
+    /// expire. If checking all its files takes too much work, successive renewals check them in turn.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RenewLease as "renewal of a lease" {
         pub user: UserId = 1,
@@ -17,18 +17,18 @@ record! {
     }
 }
 
-impl Act for RenewLease {
+impl CommandHandler for RenewLease {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (id, files, unchecked) = if let Some(id) = self.lease {
             let lease = rules::own_lease(change.store, self.user, id)?;
             let unchecked = self.check_files(change.store, id, &lease)?;
-            tables::delete_expiry(change.store, lease.expires_at, &Ending::Lease(self.user, id))?;
+            tables::delete_expiry(change.store, lease.expires_at, &ExpiryTarget::Lease(self.user, id))?;
             (id, lease.files, unchecked)
         } else {
             rules::caller(change.store, self.user)?;
@@ -38,7 +38,7 @@ impl Act for RenewLease {
                 RejectionKind::TooManyRequests,
                 detail,
             )?;
-            (Counter::File.take(change.store)?, Vec::new(), Vec::new())
+            (IdCounter::File.take(change.store)?, Vec::new(), Vec::new())
         };
         let lease = Lease {
             key: rules::acting_key(change.store),
@@ -54,7 +54,7 @@ impl Act for RenewLease {
 
 impl RenewLease {
     /// Returns the files that are left for the next renewal. New locks do not join a round, so every round ends.
-    fn check_files(&self, store: &dyn ReadStore, id: u64, lease: &Lease) -> Result<Vec<FileId>, Stop> {
+    fn check_files(&self, store: &dyn ReadStore, id: u64, lease: &Lease) -> Result<Vec<FileId>, RuleError> {
         let round = if lease.unchecked.is_empty() { &lease.files } else { &lease.unchecked };
         let mut files = round.iter().copied().filter(|file| lease.files.binary_search(file).is_ok());
         let access = &mut rules::BulkAccess::default();

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{CopyAt, Fault, Outcome, rules, tables};
 
 record! {
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for Report {
+impl CommandHandler for Report {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_copies(&self.copies)?;
         let mut rows = 0;
         for copy in &self.copies {
@@ -34,14 +34,14 @@ impl Act for Report {
     }
 }
 
-fn mark_damaged(change: &mut Change<'_>, copy: &CopyAt) -> Result<bool, Fault> {
+fn mark_damaged(change: &mut StateChange<'_>, copy: &CopyAt) -> Result<bool, Fault> {
     let Some(placement) = tables::placement(change.store, copy.server_id, copy.blob_id)? else { return Ok(false) };
     let Some(mut extent) = tables::extent(change.store, placement.at)? else { return Ok(false) };
-    let named = extent
+    let referenced = extent
         .replicas
         .iter_mut()
         .find(|replica| (replica.server_id, replica.copy_id) == (copy.server_id, copy.copy_id) && !replica.damaged);
-    let Some(replica) = named else { return Ok(false) };
+    let Some(replica) = referenced else { return Ok(false) };
     replica.damaged = true;
     extent.placement_rev = extent.placement_rev.saturating_add(1);
     change.settle_repair(placement.at, extent)?;

@@ -1,12 +1,13 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
+use crate::rule_error::RuleError;
 use crate::safe_mode::{self, SafeModeReason};
-use crate::stop::Stop;
 use crate::{Outcome, ServerId, id_floor};
 
 record! {
-    /// Turns safe mode on and raises the id floor, because a file server has seen a log position that the directory lacks.
+    /// Turns safe mode on and raises the id floor, because a file server has seen a log position that the directory
+    /// lacks.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ReportRewind as "report of a rewound log" {
         pub server_id: ServerId = 1,
@@ -19,14 +20,14 @@ record! {
     }
 }
 
-impl Act for ReportRewind {
+impl CommandHandler for ReportRewind {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let Self { server_id, era, index, seen_era, seen_index } = *self;
         let mut evidence = safe_mode::evidence(change.store)?;
         if evidence.era != era {

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::User;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, rules, tables};
 
 record! {
@@ -16,19 +16,19 @@ record! {
     }
 }
 
-impl Act for ResetAdmin {
+impl CommandHandler for ResetAdmin {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_password_hash(&self.password_hash)?;
-        let user = rules::named(change.store, &self.username)?;
+        let user = rules::account_by_name(change.store, &self.username)?;
         let id = user.user_id;
         change.revoke_locks_of(id)?;
-        let user = change.unlink(user)?;
+        let user = change.unlink_identity(user)?;
         let user = User { password_hash: self.password_hash.clone(), admin: true, disabled: false, code: None, ..user };
         tables::put_user(change.store, &user)?;
         change.end_access(id)?;

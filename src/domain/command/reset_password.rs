@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{NO_PASSWORD, OneTimeCode, User};
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, Sha256, UserId, rules, tables};
 
 record! {
@@ -20,19 +20,19 @@ record! {
     }
 }
 
-impl Act for ResetPassword {
+impl CommandHandler for ResetPassword {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
         rules::check_code_ttl(self.ttl_ms)?;
-        let user = rules::named(change.store, &self.username)?;
+        let user = rules::account_by_name(change.store, &self.username)?;
         let code = Some(OneTimeCode { hash: self.code_hash, expires_at: change.now.plus_ms(self.ttl_ms) });
-        let (user_id, user) = (user.user_id, change.unlink(user)?);
+        let (user_id, user) = (user.user_id, change.unlink_identity(user)?);
         tables::put_user(change.store, &User { password_hash: NO_PASSWORD.to_owned(), code, ..user })?;
         change.end_access(user_id)?;
         Ok(Outcome::Done)

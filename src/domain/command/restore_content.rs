@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::NewContent;
 use crate::{ContentId, FileId, Outcome, RejectionKind, Sha256, restored, rules, tables};
 
@@ -18,14 +18,14 @@ record! {
     }
 }
 
-impl Act for RestoreContent {
+impl CommandHandler for RestoreContent {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (id, new) = (self.content_id, &self.content);
         let row = restored::content_row(change.store, &self.row)?;
         // This precedes `admit_backup`, so that a retry gets the original result even after the restore has finished.
@@ -45,7 +45,7 @@ impl Act for RestoreContent {
         restored::check_content(&row)?;
         let extent = change.admit(new)?;
         change.put_content(id, FileId(row.made_for.0), extent)?;
-        change.unname_restored(id)?;
+        change.clear_restored_refs(id)?;
         restore.contents = restore.contents.saturating_add(1);
         restore.unnamed = restore.unnamed.saturating_add(1);
         tables::put_restore(change.store, &restore)?;

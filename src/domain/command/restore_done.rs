@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
+use crate::rule_error::{RuleError, reject, require};
 use crate::safe_mode::{self, SafeModeReason};
-use crate::stop::{Stop, reject, require};
 use crate::{Outcome, RejectionKind, Sha256, id_floor, tables};
 
 record! {
@@ -24,14 +24,14 @@ record! {
     }
 }
 
-impl Act for RestoreDone {
+impl CommandHandler for RestoreDone {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         if tables::restore(change.store)?.is_some_and(|restore| restore.done && restore.backup == self.backup) {
             return Ok(Outcome::Done);
         }
@@ -48,12 +48,19 @@ impl Act for RestoreDone {
             ("access keys", self.keys, restore.keys),
             ("groups", self.groups, restore.groups),
         ];
-        if let Some((what, has, came)) = counted.into_iter().find(|(_, has, came)| has != came) {
-            let detail = format!("the backup has {has} {what}, but {came} were received: run the same restore again");
+        if let Some((what, expected, received)) =
+            counted.into_iter().find(|(_, expected, received)| expected != received)
+        {
+            let detail =
+                format!("the backup has {expected} {what}, but {received} were received: run the same restore again");
             return Err(reject(RejectionKind::InvalidRequest, detail));
         }
-        let named = restore.unnamed == 0;
-        require(named, RejectionKind::InvalidRequest, "the backup has unreferenced contents: verify the backup")?;
+        let all_referenced = restore.unnamed == 0;
+        require(
+            all_referenced,
+            RejectionKind::InvalidRequest,
+            "the backup has unreferenced contents: verify the backup",
+        )?;
         let detail = "the backup lacks a document or the name of a bucket: verify the backup";
         require(restore.missing_bucket_rows == 0, RejectionKind::InvalidRequest, detail)?;
         // The rules would at once delete what has become due since the backup, which may be the reason for the restore.

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::response::Access;
-use crate::stop::{Stop, astray, reject, require};
+use crate::response::AccessLevel;
+use crate::rule_error::{RuleError, inconsistent, reject, require};
 use crate::terms::PathRef;
 use crate::{FileId, FilePath, Outcome, RejectionKind, UserId, rules, tables};
 
@@ -17,33 +17,33 @@ record! {
     }
 }
 
-impl Act for RestoreTrashed {
+impl CommandHandler for RestoreTrashed {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let id = self.file_id;
         let gone = || reject(RejectionKind::NotFound, "your trash has no item with this id: list the trash again");
-        let deleted_at = tables::binned_at(change.store, self.user, id)?.ok_or_else(gone)?;
-        let mut entry = tables::known_entry(change.store, id)?;
-        let lost = || astray(format!("entry {id} is in the trash but not listed there"));
+        let deleted_at = tables::trashed_at(change.store, self.user, id)?.ok_or_else(gone)?;
+        let mut entry = tables::require_entry(change.store, id)?;
+        let lost = || inconsistent(format!("entry {id} is in the trash but not listed there"));
         let row = tables::trashed(change.store, self.user, deleted_at, id)?.ok_or_else(lost)?;
         let at = PathRef { owner: None, path: self.to.clone().unwrap_or_else(|| row.path.clone()) };
-        let spot = rules::spot(change.store, self.user, &at, &change.shown)?;
+        let vacant = rules::vacant_path(change.store, self.user, &at, &change.lock_tokens)?;
         change.check_held(self.user)?;
-        let history = rules::history(change.store, spot.above.iter().rev().copied())?;
+        let history = rules::history(change.store, vacant.ancestors.iter().rev().copied())?;
         let detail = "nothing can be restored into a bucket with object lock: restore it elsewhere, then copy it";
         require(history.is_none_or(|history| history.object_lock.is_none()), RejectionKind::Forbidden, detail)?;
-        let below = rules::check_depth(&spot.path, &entry)?;
+        let below = rules::check_depth(&vacant.path, &entry)?;
         if entry.is_directory() {
             change.revoke_locks_in(self.user)?;
         }
         tables::delete_trashed(change.store, self.user, deleted_at, id, &row)?;
-        change.relink(&mut entry, &spot, below)?;
+        change.relink(&mut entry, &vacant, below)?;
         change.bucket_moved(&entry, row.path.components().last().map_or("", String::as_str))?;
-        change.stat(&entry, spot.path, Access::Owner)
+        change.stat(&entry, vacant.path, AccessLevel::Owner)
     }
 }

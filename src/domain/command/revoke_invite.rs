@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 record! {
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for RevokeInvite {
+impl CommandHandler for RevokeInvite {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
         let gone = || reject(RejectionKind::NotFound, "the invitation does not exist: it was used, or has expired");
         let invite = tables::invite(change.store, &self.hash)?.ok_or_else(gone)?;

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::Rotation;
-use crate::stop::Stop;
+use crate::rows::SecretRotation;
+use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
@@ -14,17 +14,17 @@ record! {
     }
 }
 
-impl Act for RotateSecret {
+impl CommandHandler for RotateSecret {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
         if tables::rotation(change.store)?.is_none() {
-            tables::put_rotation(change.store, Some(&Rotation { to: None }))?;
+            tables::put_rotation(change.store, Some(&SecretRotation { to: None }))?;
         }
         Ok(Outcome::Done)
     }

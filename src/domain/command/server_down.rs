@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::ServerState;
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 use crate::{Epoch, Incarnation, Outcome, RejectionKind, ServerId, tables};
 
 /// A server that has been up for this long is not flapping.
@@ -21,14 +21,14 @@ record! {
     }
 }
 
-impl Act for ServerDown {
+impl CommandHandler for ServerDown {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let mut server = change.serving(self.server_id, self.epoch)?;
         if self.incarnation.is_some() && self.incarnation != server.incarnation {
             return Err(reject(

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Epoch, Outcome, ServerId};
 
 record! {
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for ServerFull {
+impl CommandHandler for ServerFull {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let mut server = change.serving(self.server_id, self.epoch)?;
         let was_eligible = server.is_eligible();
         let was_full = std::mem::replace(&mut server.full, self.full);

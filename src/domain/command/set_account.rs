@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::User;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
@@ -19,16 +19,16 @@ record! {
     }
 }
 
-impl Act for SetAccount {
+impl CommandHandler for SetAccount {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
-        let user = rules::named(change.store, &self.username)?;
+        let user = rules::account_by_name(change.store, &self.username)?;
         require(
             user.user_id != self.user,
             RejectionKind::Forbidden,

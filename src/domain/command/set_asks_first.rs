@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::User;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
@@ -14,15 +14,15 @@ record! {
     }
 }
 
-impl Act for SetAsksFirst {
+impl CommandHandler for SetAsksFirst {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let user = rules::account(change.store, self.user)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let user = rules::logged_in_account(change.store, self.user)?;
         tables::put_user(change.store, &User { asks_first: self.asks_first, ..user })?;
         Ok(Outcome::Done)
     }

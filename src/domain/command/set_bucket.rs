@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::BucketChange;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::FileRef;
 use crate::{Outcome, UserId, rules, tables};
 
@@ -16,22 +16,22 @@ record! {
     }
 }
 
-impl Act for SetBucket {
+impl CommandHandler for SetBucket {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let mut reached = rules::own_bucket(change.store, self.user, &self.bucket)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let mut resolved = rules::own_bucket(change.store, self.user, &self.bucket)?;
         // Programs set the private ACL on buckets that are private already, which every key may do.
-        let has_acl = tables::bucket(change.store, reached.entry.file_id)?.is_some_and(|row| row.acl.is_some());
+        let has_acl = tables::bucket(change.store, resolved.entry.file_id)?.is_some_and(|row| row.acl.is_some());
         if has_acl || !matches!(self.change, BucketChange::Acl { to: None }) {
             rules::check_manage(change.store)?;
         }
-        change.keep(&mut reached.entry)?;
-        change.set_bucket(&reached.entry, &self.change)?;
+        change.make_explicit(&mut resolved.entry)?;
+        change.set_bucket(&resolved.entry, &self.change)?;
         Ok(Outcome::Done)
     }
 }

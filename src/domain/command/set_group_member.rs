@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::GroupMember;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules};
 
 record! {
@@ -19,17 +19,17 @@ record! {
     }
 }
 
-impl Act for SetGroupMember {
+impl CommandHandler for SetGroupMember {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (id, mut group) = rules::managed_group(change.store, self.user, &self.group)?;
         let member =
-            rules::user_called(change.store, &self.username, "there is no user of that name: check the spelling")?;
+            rules::user_by_name(change.store, &self.username, "there is no user of that name: check the spelling")?;
         let member = GroupMember { user: member.user_id, manager: self.manager, by_issuer: false };
         change.revoke_locks_of(member.user)?;
         change.set_member(id, &mut group, member)?;

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::posix::PosixChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::{FileRef, LockProof};
 use crate::{Outcome, UserId, rules};
 
@@ -17,24 +17,27 @@ record! {
     }
 }
 
-impl Act for SetInode {
+impl CommandHandler for SetInode {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let mut reached = rules::reach(change.store, self.user, &self.file)?;
-        rules::check_update(change.store, self.user, &reached, None, change.tokens(self.lock.as_ref()))?;
-        change.end_void_lock(&reached.entry)?;
-        let base = reached.entry.posix();
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let mut resolved = rules::resolve(change.store, self.user, &self.file)?;
+        rules::check_update(change.store, self.user, &resolved, None, change.tokens(self.lock.as_ref()))?;
+        change.end_void_lock(&resolved.entry)?;
+        let base = resolved.entry.posix();
         // A version under object lock keeps its own time. Only mounts then show the new one.
-        if reached.entry.file().is_some_and(|file| rules::check_destroy(&file.current, change.clocks(), false).is_ok())
+        if resolved.entry.file().is_some_and(|file| rules::check_destroy(&file.current, change.clocks(), false).is_ok())
         {
-            reached.entry.set_version_mtime(self.set.mtime);
+            resolved.entry.set_version_mtime(self.set.mtime);
         }
-        change.set_posix(&mut reached.entry, base, &self.set)?;
-        Ok(Outcome::Inode { inode: Box::new(reached.entry.inode(change.store, reached.access)?), parents: Vec::new() })
+        change.set_posix(&mut resolved.entry, base, &self.set)?;
+        Ok(Outcome::Inode {
+            inode: Box::new(resolved.entry.inode(change.store, resolved.access)?),
+            parents: Vec::new(),
+        })
     }
 }

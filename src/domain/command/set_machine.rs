@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::placement::{MACHINE_NAME_RULE, is_machine_name};
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{Outcome, RejectionKind, ServerId};
 
 record! {
@@ -15,14 +15,14 @@ record! {
     }
 }
 
-impl Act for SetMachine {
+impl CommandHandler for SetMachine {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         check_machine(&self.machine)?;
         let mut server = change.known_server(self.server_id)?;
         server.named_machine.clone_from(&self.machine);
@@ -31,6 +31,6 @@ impl Act for SetMachine {
     }
 }
 
-pub(super) fn check_machine(name: &str) -> Result<(), Stop> {
+pub(super) fn check_machine(name: &str) -> Result<(), RuleError> {
     require(is_machine_name(name), RejectionKind::InvalidRequest, MACHINE_NAME_RULE)
 }

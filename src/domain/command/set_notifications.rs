@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::NotificationRule;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::FileRef;
 use crate::{Outcome, UserId, rules};
 
@@ -16,14 +16,14 @@ record! {
     }
 }
 
-impl Act for SetNotifications {
+impl CommandHandler for SetNotifications {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let bucket = rules::own_bucket(change.store, self.user, &self.bucket)?;
         rules::check_manage(change.store)?;
         change.set_notifications(self.user, bucket.entry.file_id, &self.rules)?;

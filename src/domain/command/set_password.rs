@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::User;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::PasswordProof;
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
@@ -20,16 +20,16 @@ record! {
     }
 }
 
-impl Act for SetPassword {
+impl CommandHandler for SetPassword {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::check_password_hash(&self.password_hash)?;
-        let user = rules::account(change.store, self.user)?;
+        let user = rules::logged_in_account(change.store, self.user)?;
         match &self.proof {
             PasswordProof::Known(hash) => require(
                 user.password_hash == *hash,

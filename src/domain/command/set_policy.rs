@@ -1,31 +1,31 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::transparent;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::Policy;
 use crate::{Outcome, rules, tables};
 
-/// Replaces the whole policy. On the wire it is the policy itself. Nodes propose it only while the cluster is at schema 1;
-/// see `ChangePolicy`.
+/// Replaces the whole policy. On the wire it is the policy itself. Nodes propose it only while the cluster is at schema
+/// 1; see `ChangePolicy`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetPolicy(pub Policy);
 
 transparent!(SetPolicy, Policy);
 
-impl Act for SetPolicy {
+impl CommandHandler for SetPolicy {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         replace_policy(change, &self.0)
     }
 }
 
 /// Validates and stores a policy, and starts the work that follows from it.
-pub(super) fn replace_policy(change: &mut Change<'_>, policy: &Policy) -> Result<Outcome, Stop> {
+pub(super) fn replace_policy(change: &mut StateChange<'_>, policy: &Policy) -> Result<Outcome, RuleError> {
     rules::check_policy(policy)?;
     tables::put_policy(change.store, policy)?;
     if policy.copies != change.policy.copies {
@@ -39,7 +39,7 @@ pub(super) fn replace_policy(change: &mut Change<'_>, policy: &Policy) -> Result
 }
 
 /// Raises `copies` and `min_copies` as far as the policy allows for the machines that serve now.
-pub(super) fn grow_policy(change: &mut Change<'_>) -> Result<(), Stop> {
+pub(super) fn grow_policy(change: &mut StateChange<'_>) -> Result<(), RuleError> {
     let mut policy = change.policy.clone();
     if !(policy.raises_copies || policy.raises_min_copies) {
         return Ok(());

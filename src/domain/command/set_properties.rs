@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::Property;
-use crate::stop::{Stop, require, settle};
+use crate::rule_error::{RuleError, require, split_rejection};
 use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{Outcome, Rejection, RejectionKind, UserId, rules};
 
@@ -26,30 +26,30 @@ impl SetProperties {
     /// The rejection of an invalid command.
     pub fn check(&self) -> Result<(), Rejection> {
         // Nothing is read, so there is no fault.
-        settle(rules::check_properties(&self.set, &self.remove)).unwrap_or(Ok(()))
+        split_rejection(rules::check_properties(&self.set, &self.remove)).unwrap_or(Ok(()))
     }
 }
 
-impl Act for SetProperties {
+impl CommandHandler for SetProperties {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let mut reached = rules::reach(change.store, self.user, &self.file)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let mut resolved = rules::resolve(change.store, self.user, &self.file)?;
         require(
-            reached.may_write(),
+            resolved.may_write(),
             RejectionKind::Forbidden,
             "you have read-only access: ask the owner for write access",
         )?;
         rules::check_properties(&self.set, &self.remove)?;
-        rules::check_lock(change.store, self.user, &reached, change.tokens(self.lock.as_ref()))?;
-        rules::check_precondition(&reached.entry, self.precondition.as_ref())?;
-        change.end_void_lock(&reached.entry)?;
-        change.keep(&mut reached.entry)?;
-        change.set_properties(&mut reached.entry, &self.set, &self.remove)?;
+        rules::check_lock(change.store, self.user, &resolved, change.tokens(self.lock.as_ref()))?;
+        rules::check_precondition(&resolved.entry, self.precondition.as_ref())?;
+        change.end_void_lock(&resolved.entry)?;
+        change.make_explicit(&mut resolved.entry)?;
+        change.set_properties(&mut resolved.entry, &self.set, &self.remove)?;
         Ok(Outcome::Done)
     }
 }

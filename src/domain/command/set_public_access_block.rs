@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::PublicAccessBlock;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for SetPublicAccessBlock {
+impl CommandHandler for SetPublicAccessBlock {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         rules::admin(change.store, self.user)?;
         tables::put_cluster_public_access_block(change.store, &self.block)?;
         Ok(Outcome::Done)

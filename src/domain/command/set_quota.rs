@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::Usage;
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 use crate::{Outcome, RejectionKind, UserId, tables};
 
 record! {
@@ -17,14 +17,14 @@ record! {
     }
 }
 
-impl Act for SetQuota {
+impl CommandHandler for SetQuota {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let known = tables::user(change.store, self.user)?;
         known.ok_or_else(|| reject(RejectionKind::NotFound, "there is no such account: check the username"))?;
         let removed = tables::removal(change.store, self.user)?.is_some();

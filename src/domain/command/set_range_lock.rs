@@ -1,14 +1,14 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::RangeLock;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::tables::{self, MAX_LEASED_FILES};
 use crate::{FileId, Outcome, RejectionKind, UserId, rules};
 
 record! {
-    /// Takes, converts or releases an advisory lock, as `F_SETLK` does. Taking one returns the file's attributes as of this
-    /// commit. A release needs no access, because the file may have been deleted.
+    /// Takes, converts or releases an advisory lock, as `F_SETLK` does. Taking one returns the file's attributes as of
+    /// this commit. A release needs no access, because the file may have been deleted.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetRangeLock as "change of a range lock" {
         pub user: UserId = 1,
@@ -18,26 +18,29 @@ record! {
     }
 }
 
-impl Act for SetRangeLock {
+impl CommandHandler for SetRangeLock {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let mut lease = rules::own_lease(change.store, self.user, self.lock.lease)?;
         require(self.lock.start < self.lock.end, RejectionKind::InvalidRequest, "a locked range must not be empty")?;
         let locks = tables::range_locks(change.store, self.file_id)?;
         let outcome = if self.unlock {
             Outcome::Done
         } else {
-            let reached = rules::reach_id(change.store, self.user, self.file_id)?;
+            let resolved = rules::resolve_id(change.store, self.user, self.file_id)?;
             let detail = "an exclusive lock requires write access to the file: ask its owner";
-            require(!self.lock.exclusive || reached.may_write(), RejectionKind::Forbidden, detail)?;
+            require(!self.lock.exclusive || resolved.may_write(), RejectionKind::Forbidden, detail)?;
             let is_free = !locks.iter().any(|lock| lock.conflicts_with(&self.lock));
             require(is_free, RejectionKind::Locked, "another process has locked this range: try again later")?;
-            Outcome::Inode { inode: Box::new(reached.entry.inode(change.store, reached.access)?), parents: Vec::new() }
+            Outcome::Inode {
+                inode: Box::new(resolved.entry.inode(change.store, resolved.access)?),
+                parents: Vec::new(),
+            }
         };
         let locks = self.applied_to(locks);
         lease.files.retain(|file| *file != self.file_id);

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::Retention;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::FileRef;
 use crate::{Outcome, UserId, rules, tables};
 
@@ -21,26 +21,26 @@ record! {
     }
 }
 
-impl Act for SetRetention {
+impl CommandHandler for SetRetention {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let mut reached = rules::retaining(change.store, self.user, &self.directory)?;
-        let (id, owner) = (reached.entry.file_id, reached.entry.owner);
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let mut resolved = rules::retention_target(change.store, self.user, &self.directory)?;
+        let (id, owner) = (resolved.entry.file_id, resolved.entry.owner);
         let Self { versions_keep, versions_ms, trash_ms, .. } = *self;
         let row = Retention { owner, versions_keep, versions_ms, trash_ms };
         rules::check_retention(&row)?;
-        change.keep(&mut reached.entry)?;
+        change.make_explicit(&mut resolved.entry)?;
         if row.is_empty() {
             tables::delete_retention(change.store, id)?;
             return Ok(Outcome::Done);
         }
         if tables::retention(change.store, id)?.is_none() {
-            rules::check_more_retention(change.store, owner)?;
+            rules::check_retention_count(change.store, owner)?;
         }
         tables::put_retention(change.store, id, &row)?;
         Ok(Outcome::Done)

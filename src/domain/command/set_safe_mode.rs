@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
+use crate::rule_error::RuleError;
 use crate::safe_mode::{self, SafeModeReason};
-use crate::stop::Stop;
 use crate::{Outcome, UserId, rules};
 
 record! {
@@ -23,14 +23,14 @@ impl SetSafeMode {
     }
 }
 
-impl Act for SetSafeMode {
+impl CommandHandler for SetSafeMode {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         if let Some(admin) = self.admin {
             rules::admin(change.store, admin)?;
         }

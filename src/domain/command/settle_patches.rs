@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{EntryKind, PatchedFile};
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::tables::{self, keys};
 use crate::{ContentId, FileId, Outcome, Sha256, Table};
 
@@ -19,14 +19,14 @@ record! {
     }
 }
 
-impl Act for SettlePatches {
+impl CommandHandler for SettlePatches {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         if let Some(mut entry) = tables::entry(change.store, self.file_id)?
             && let EntryKind::File(file) = &mut entry.kind
             && (Some(file.current.content_id), file.current.sha256) == (self.content_id, None)

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
+use super::{CommandHandler, Schema};
 use crate::Outcome;
-use crate::change::Change;
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 
 record! {
     /// The legacy form of a signup, which ignores the signup policy. The first account is the cluster's admin. Nodes
@@ -15,14 +15,14 @@ record! {
     }
 }
 
-impl Act for Signup {
+impl CommandHandler for Signup {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        change.open_account(&self.username, &self.password_hash)
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        change.create_account(&self.username, &self.password_hash)
     }
 }

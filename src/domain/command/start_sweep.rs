@@ -1,9 +1,9 @@
-use super::{Act, Schema};
+use super::{CommandHandler, Schema};
 use crate::Outcome;
-use crate::change::Change;
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::SweepKind;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 
 record! {
     /// Starts a sweep over all files. If a sweep is running, it gets another pass.
@@ -13,14 +13,14 @@ record! {
     }
 }
 
-impl Act for StartSweep {
+impl CommandHandler for StartSweep {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         change.begin_sweep(self.kind)?;
         Ok(Outcome::Done)
     }

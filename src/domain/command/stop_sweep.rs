@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{Sweep, SweepKind};
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, tables};
 
 record! {
@@ -13,14 +13,14 @@ record! {
     }
 }
 
-impl Act for StopSweep {
+impl CommandHandler for StopSweep {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let sweep = Sweep { since: change.now, through: None, short: false, resting: true, again: false, mixed: false };
         tables::put_sweep(change.store, self.kind, &sweep)?;
         Ok(Outcome::Done)

@@ -1,7 +1,7 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::terms::FileRef;
 use crate::{Outcome, UserId, rules};
 
@@ -14,14 +14,14 @@ record! {
     }
 }
 
-impl Act for Subscribe {
+impl CommandHandler for Subscribe {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let watched = rules::listable(change.store, self.user, &self.file)?;
         change.subscribe(rules::tree_owner(change.store, &watched)?)?;
         Ok(Outcome::Done)

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::ProgramKey;
-use crate::stop::Stop;
+use crate::rows::AccessKeyRow;
+use crate::rule_error::RuleError;
 use crate::{AccessKey, Outcome, tables};
 
 record! {
@@ -13,17 +13,17 @@ record! {
     }
 }
 
-impl Act for TouchKey {
+impl CommandHandler for TouchKey {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        if let Some(row) = tables::program_key(change.store, self.access_key)? {
-            let row = ProgramKey { wall_seen_at: Some(change.wall), ..row };
-            tables::put_program_key(change.store, self.access_key, &row)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        if let Some(row) = tables::access_key(change.store, self.access_key)? {
+            let row = AccessKeyRow { wall_seen_at: Some(change.wall), ..row };
+            tables::put_access_key(change.store, self.access_key, &row)?;
         }
         Ok(Outcome::Done)
     }

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rows::Token;
-use crate::stop::Stop;
+use crate::rows::SessionRow;
+use crate::rule_error::RuleError;
 use crate::{Outcome, Sha256, tables};
 
 record! {
@@ -13,16 +13,16 @@ record! {
     }
 }
 
-impl Act for TouchSession {
+impl CommandHandler for TouchSession {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         if let Some(token) = tables::token(change.store, &self.token_hash)? {
-            let token = Token { seen_at: change.now, wall_seen_at: change.wall, ..token };
+            let token = SessionRow { seen_at: change.now, wall_seen_at: change.wall, ..token };
             tables::put_token(change.store, &self.token_hash, &token)?;
         }
         Ok(Outcome::Done)

@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::rows::{ServerState, SweepKind};
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
 use crate::{Outcome, ServerId};
 
 record! {
@@ -13,14 +13,14 @@ record! {
     }
 }
 
-impl Act for Undrain {
+impl CommandHandler for Undrain {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let mut server = change.known_server(self.server_id)?;
         let was_eligible = server.is_eligible();
         server.leaving = false;

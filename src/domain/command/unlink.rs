@@ -1,9 +1,9 @@
-use super::{Act, Schema};
-use crate::change::Change;
-use crate::change::Deletion;
-use crate::posix::{ChildRef, Nanos};
+use super::{CommandHandler, Schema};
+use crate::change::DeleteOptions;
+use crate::change::StateChange;
+use crate::posix::{ChildRef, UnixNanos};
 use crate::record::declare::record;
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, rules};
 
@@ -15,27 +15,28 @@ record! {
         pub at: ChildRef = 2,
         pub directory: bool = 3,
         /// The parent's new modification time; by default the time of the commit.
-        pub time: Option<Nanos> = 4,
+        pub time: Option<UnixNanos> = 4,
     }
 }
 
-impl Act for Unlink {
+impl CommandHandler for Unlink {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (parent, at) = rules::child_path(change.store, self.user, &self.at)?;
-        let reached = rules::reach(change.store, self.user, &FileRef::Path(at))?;
+        let resolved = rules::resolve(change.store, self.user, &FileRef::Path(at))?;
         let detail = if self.directory { "this is a file, not a directory" } else { "this is a directory, not a file" };
-        require(reached.entry.is_directory() == self.directory, RejectionKind::InvalidRequest, detail)?;
-        let inode = Box::new(reached.entry.inode(change.store, reached.access)?);
+        require(resolved.entry.is_directory() == self.directory, RejectionKind::InvalidRequest, detail)?;
+        let inode = Box::new(resolved.entry.inode(change.store, resolved.access)?);
         let directory = change.touch_directory(self.at.parent, self.time)?;
-        let how = Deletion { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
+        let options =
+            DeleteOptions { recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
         let detail = "this entry has too many shares to be deleted in one step: use `ringmaster rm`";
-        require(change.delete(self.user, reached, &how)?, RejectionKind::TooManyRequests, detail)?;
+        require(change.delete(self.user, resolved, &options)?, RejectionKind::TooManyRequests, detail)?;
         Ok(Outcome::Inode { inode, parents: vec![directory.inode(change.store, parent.access)?] })
     }
 }

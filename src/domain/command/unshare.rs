@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
+use crate::rule_error::{RuleError, reject};
 use crate::rules;
-use crate::stop::{Stop, reject};
 use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, tables};
 
@@ -17,16 +17,16 @@ record! {
     }
 }
 
-impl Act for Unshare {
+impl CommandHandler for Unshare {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let (reached, grantee) = rules::shareable(change.store, self.user, &self.file, &self.with)?;
-        let file_id = reached.entry.file_id;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let (resolved, grantee) = rules::resolve_share(change.store, self.user, &self.file, &self.with)?;
+        let file_id = resolved.entry.file_id;
         if tables::any_grant(change.store, grantee.id, file_id)?.is_none() {
             let detail =
                 "this file or directory is not shared directly with that user: specify the one that was shared";

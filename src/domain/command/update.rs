@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::rules::Found;
-use crate::stop::Stop;
+use crate::rule_error::RuleError;
+use crate::rules::PathLookup;
 use crate::terms::{FileRef, LockProof, NewContent, Precondition};
 use crate::{Outcome, UserId, rules};
 
@@ -18,16 +18,16 @@ record! {
     }
 }
 
-impl Act for Update {
+impl CommandHandler for Update {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let (precondition, tokens) = (self.precondition.as_ref(), change.tokens(self.lock.as_ref()));
-        let reached = rules::allow_update(change.store, self.user, &self.file, precondition, tokens)?;
-        change.store_at(Found::Entry(reached), &self.content, None, self.user)
+        let resolved = rules::allow_update(change.store, self.user, &self.file, precondition, tokens)?;
+        change.store_at(PathLookup::Entry(resolved), &self.content, None, self.user)
     }
 }

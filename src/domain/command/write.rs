@@ -1,8 +1,8 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
-use crate::stop::Stop;
-use crate::terms::{NewContent, NewLock, PathRef, Replace};
+use crate::rule_error::RuleError;
+use crate::terms::{NewContent, NewLock, PathRef, ReplaceConditions};
 use crate::{Outcome, UserId, rules};
 
 record! {
@@ -12,7 +12,7 @@ record! {
         pub user: UserId = 1,
         pub at: PathRef = 2,
         pub content: NewContent = 3,
-        pub replace: Option<Replace> = 4,
+        pub replace: Option<ReplaceConditions> = 4,
         /// Locks the file atomically with the write. WebDAV clients lock a name before they upload its data.
         pub locked: Option<NewLock> = 5,
     }
@@ -25,15 +25,16 @@ impl Write {
     }
 }
 
-impl Act for Write {
+impl CommandHandler for Write {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
-        let found = rules::place(change.store, self.user, &self.at, self.replace.as_ref(), &change.shown)?;
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
+        let found =
+            rules::resolve_destination(change.store, self.user, &self.at, self.replace.as_ref(), &change.lock_tokens)?;
         change.store_at(found, &self.content, self.locked.as_ref(), self.user)
     }
 }

@@ -1,17 +1,18 @@
-use super::{Act, Schema};
-use crate::change::Change;
+use super::{CommandHandler, Schema};
+use crate::change::StateChange;
 use crate::record::declare::record;
 use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, ServerState};
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{ExtentAt, Fault, Outcome, RejectionKind, rules, tables};
 
 /// Maximum extents per command. Each changes up to 13 rows.
 const MAX_EXTENTS: usize = 64;
 
 record! {
-    /// Marks unreadable extents as lost, so that they neither wait for a repair nor keep a dead server in the cluster. Nothing
-    /// is erased. An extent that is readable or deleted by now is skipped. Responds with the number that it changed.
+    /// Marks unreadable extents as lost, so that they neither wait for a repair nor keep a dead server in the cluster.
+    /// Nothing is erased. An extent that is readable or deleted by now is skipped. Responds with the number that it
+    /// changed.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct WriteOff as "write-off" {
         /// 1 to 64.
@@ -21,14 +22,14 @@ record! {
     }
 }
 
-impl Act for WriteOff {
+impl CommandHandler for WriteOff {
     const SINCE: Schema = Schema::THIRD;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
+    fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let bounded = (1..=MAX_EXTENTS).contains(&self.extents.len());
         require(bounded, RejectionKind::InvalidRequest, "one request must write off 1 to 64 extents")?;
         let model = RedundancyModel::read(change.store)?;
@@ -44,9 +45,10 @@ impl Act for WriteOff {
     }
 }
 
-/// Copies on servers that are down or draining leave the record without becoming garbage, so an inventory finds and adopts
-/// them if their disk returns. Damaged copies on other servers stay, because their intact ranges can still be read.
-fn write_off(change: &mut Change<'_>, at: ExtentAt, extent: Extent) -> Result<bool, Fault> {
+/// Copies on servers that are down or draining leave the record without becoming garbage, so an inventory finds and
+/// adopts them if their disk returns. Damaged copies on other servers stay, because their intact ranges can still be
+/// read.
+fn write_off(change: &mut StateChange<'_>, at: ExtentAt, extent: Extent) -> Result<bool, Fault> {
     let mut replicas = Vec::new();
     for replica in &extent.replicas {
         if tables::server(change.store, replica.server_id)?.is_some_and(|server| server.state == ServerState::Up) {
@@ -60,7 +62,7 @@ fn write_off(change: &mut Change<'_>, at: ExtentAt, extent: Extent) -> Result<bo
     }
     for (list, add) in [(&extent.replicas, false), (&replicas, true)] {
         for (position, replica) in list.iter().enumerate() {
-            change.count(extent.blob_id, replica, position, extent.size, add)?;
+            change.count_copy(extent.blob_id, replica, position, extent.size, add)?;
         }
     }
     tables::put_lost_blob(change.store, extent.blob_id, at)?;

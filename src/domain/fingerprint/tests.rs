@@ -43,7 +43,7 @@ fn proof() -> LockProof {
     LockProof { fence: Fence(9), mac_hash: Sha256([9; 32]) }
 }
 
-fn all() -> Vec<(&'static str, Asked)> {
+fn all() -> Vec<(&'static str, FingerprintInput)> {
     let user = USER;
     let by_id = || FileRef::Id(FileId(12));
     let (from, to) = (FileRef::Path(path(None, "/a")), path(None, "/b"));
@@ -78,24 +78,28 @@ fn all() -> Vec<(&'static str, Asked)> {
         ("rebalance", command::StartSweep { kind: SweepKind::Balance }.into()),
         ("rebalance.stop", command::StopSweep { kind: SweepKind::Balance }.into()),
     ];
-    let mut all: Vec<_> = commands.into_iter().map(|(name, command)| (name, Asked::change(command))).collect();
-    all.push(("write.refused", Asked::refused(write(1))));
-    all.push(("update.refused", Asked::refused(update(1))));
-    all.push(("policy", Asked::Policy(PolicyAsked { copies: Some(3), ..PolicyAsked::default() })));
-    all.push(("policy.nothing", Asked::Policy(PolicyAsked::default())));
-    all.push(("policy.min_copies", Asked::Policy(PolicyAsked { min_copies: Some(2), ..PolicyAsked::default() })));
-    all.push(("upload", Asked::change(begin_upload(1))));
-    all.push(("upload.parts", Asked::change(begin_parts(1))));
+    let mut all: Vec<_> =
+        commands.into_iter().map(|(name, command)| (name, FingerprintInput::change(command))).collect();
+    all.push(("write.refused", FingerprintInput::refused(write(1))));
+    all.push(("update.refused", FingerprintInput::refused(update(1))));
+    all.push(("policy", FingerprintInput::Policy(PolicyUpdate { copies: Some(3), ..PolicyUpdate::default() })));
+    all.push(("policy.nothing", FingerprintInput::Policy(PolicyUpdate::default())));
+    all.push((
+        "policy.min_copies",
+        FingerprintInput::Policy(PolicyUpdate { min_copies: Some(2), ..PolicyUpdate::default() }),
+    ));
+    all.push(("upload", FingerprintInput::change(begin_upload(1))));
+    all.push(("upload.parts", FingerprintInput::change(begin_parts(1))));
     let (username, password) = ("ada".to_owned(), "correct horse".to_owned());
     let code = |text: &str| Some(text.to_owned());
     let signup = |setup_code, invite| {
         let (username, password) = (username.clone(), password.clone());
-        Asked::Signup { username, password, setup_code, invite }
+        FingerprintInput::Signup { username, password, setup_code, invite }
     };
     all.push(("signup", signup(None, None)));
     all.push(("signup.first", signup(code("ABCDE"), None)));
-    all.push(("password", Asked::Password { old: password.clone(), new: "another horse".to_owned() }));
-    let key = |bound_to, expires_at| Asked::Key {
+    all.push(("password", FingerprintInput::Password { old: password.clone(), new: "another horse".to_owned() }));
+    let key = |bound_to, expires_at| FingerprintInput::Key {
         name: "backup".to_owned(),
         bound_to,
         permission: Permission::Write,
@@ -111,7 +115,7 @@ fn all() -> Vec<(&'static str, Asked)> {
     let (name, password) = ("link".to_owned(), Some(password.clone()));
     let (bound_to, permission, downloads) = (Some(by_id()), Permission::Read, Some(3));
     let (expires_at, manage, imported_id, imported_secret) = (None, false, None, None);
-    let link = Asked::Key {
+    let link = FingerprintInput::Key {
         name,
         bound_to,
         permission,
@@ -124,13 +128,16 @@ fn all() -> Vec<(&'static str, Asked)> {
     };
     all.push(("key.link", link));
     let (name, folder, expires_at, password) = ("link".to_owned(), Some(by_id()), Some(WallTime(5)), code("secret"));
-    all.push(("key.upload_link", Asked::UploadLink { name, folder, expires_at, password, max_files: 2, max_bytes: 3 }));
+    all.push((
+        "key.upload_link",
+        FingerprintInput::UploadLink { name, folder, expires_at, password, max_files: 2, max_bytes: 3 },
+    ));
     all.push(("signup.invited", signup(None, code("abcde"))));
     all
 }
 
-fn new_version() -> crate::terms::Purpose {
-    crate::terms::Purpose::Update { file: FileRef::Id(FileId(12)), precondition: None, lock: None }
+fn new_version() -> crate::terms::UploadPurpose {
+    crate::terms::UploadPurpose::Update { file: FileRef::Id(FileId(12)), precondition: None, lock: None }
 }
 
 fn begin_upload(attempt: u8) -> Command {
@@ -160,8 +167,8 @@ fn begin_parts(attempt: u8) -> Command {
 #[test]
 fn the_bytes_of_a_request_never_change() {
     let mut lines = String::new();
-    for (name, asked) in all() {
-        writeln!(lines, "{name} {}", hex::encode(asked.bytes())).expect("a string takes all");
+    for (name, request) in all() {
+        writeln!(lines, "{name} {}", hex::encode(request.bytes())).expect("a string takes all");
     }
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/requests.txt");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
@@ -172,12 +179,12 @@ fn the_bytes_of_a_request_never_change() {
 }
 
 #[test]
-fn two_attempts_are_one_request_and_two_requests_are_not() {
-    assert!(Asked::change(write(1)) == Asked::change(write(2)));
-    assert!(Asked::change(begin_upload(1)) == Asked::change(begin_upload(2)));
-    assert!(Asked::change(begin_parts(1)) == Asked::change(begin_parts(2)));
-    assert!(Asked::refused(update(1)) == Asked::refused(update(2)));
-    let mut bytes: Vec<_> = all().iter().map(|(_, asked)| asked.bytes()).collect();
+fn retries_share_a_fingerprint_and_different_requests_do_not() {
+    assert!(FingerprintInput::change(write(1)) == FingerprintInput::change(write(2)));
+    assert!(FingerprintInput::change(begin_upload(1)) == FingerprintInput::change(begin_upload(2)));
+    assert!(FingerprintInput::change(begin_parts(1)) == FingerprintInput::change(begin_parts(2)));
+    assert!(FingerprintInput::refused(update(1)) == FingerprintInput::refused(update(2)));
+    let mut bytes: Vec<_> = all().iter().map(|(_, request)| request.bytes()).collect();
     bytes.sort();
     bytes.dedup();
     assert_eq!(bytes.len(), all().len());

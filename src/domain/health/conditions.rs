@@ -1,13 +1,13 @@
 //! The conditions under which a measurement stays valid.
 
 use crate::redundancy::{Margin, RedundancyModel};
-use crate::rows::{Server, Sweep, SweepKind, Tally};
+use crate::rows::{ReplicaTally, Server, Sweep, SweepKind};
 use crate::{Fault, ReadStore, query, tables};
 
-/// Everything whose change can leave an existing extent short of the target. While it is unchanged, only background jobs
-/// change the copies of an extent, and they do not lower its margin below the target.
+/// Everything whose change can leave an existing extent short of the target. While it is unchanged, only background
+/// jobs change the copies of an extent, and they do not lower its margin below the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Conditions {
+pub(super) struct MeasurementConditions {
     /// The servers without their counters, which every write changes.
     servers: Vec<Server>,
     target: Margin,
@@ -18,11 +18,11 @@ pub(super) struct Conditions {
     is_restoring: bool,
 }
 
-impl Conditions {
+impl MeasurementConditions {
     pub(super) fn read(store: &dyn ReadStore, model: &RedundancyModel) -> Result<Self, Fault> {
         let mut servers = tables::servers(store)?;
         for server in &mut servers {
-            server.set_tally(Tally::default());
+            server.set_tally(ReplicaTally::default());
             (server.recount, server.doubt, server.awaited_until) = (None, None, None);
         }
         Ok(Self {

@@ -9,7 +9,7 @@ mod scan;
 mod space;
 mod summary;
 
-pub use scan::{Measurement, Scan, ScanPage};
+pub use scan::{RedundancyMeasurement, RedundancyScan, RedundancyScanPage};
 pub use space::usable_free_bytes;
 pub use summary::{DataAmount, RedundancyReport};
 
@@ -23,15 +23,16 @@ pub fn page_rows() -> usize {
     tuned_count("audit page", 2_000, 2..=48)
 }
 
-/// The redundancy of the data in `store`. `last` is the latest complete scan, which is used if the index exceeds one page.
+/// The redundancy of the data in `store`. `last` is the latest complete scan, which is used if the index exceeds one
+/// page.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn report(store: &dyn ReadStore, last: Option<&Measurement>) -> Result<RedundancyReport, Fault> {
+pub fn report(store: &dyn ReadStore, last: Option<&RedundancyMeasurement>) -> Result<RedundancyReport, Fault> {
     let copies = tables::servers(store)?.iter().map(Server::named).fold(0, u64::saturating_add);
     // The counters only save an attempt that is unlikely to reach the end.
     if copies <= (page_rows() * RedundancyModel::read(store)?.target().disks) as u64
-        && let Some(measurement) = Scan::default().add(ScanPage::read(store, None, page_rows())?)
+        && let Some(measurement) = RedundancyScan::default().add(RedundancyScanPage::read(store, None, page_rows())?)
     {
         return Ok(measurement.into_report());
     }

@@ -2,31 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::conditions::Conditions;
+use super::conditions::MeasurementConditions;
 use super::summary::{DataAmount, RedundancyReport};
 use crate::record::Record;
 use crate::redundancy::{Margin, RedundancyModel};
-use crate::rows::{Content, Extent, Layout, Server, Tally};
-use crate::simulation::Bug;
+use crate::rows::{Content, ContentLayout, Extent, ReplicaTally, Server};
+use crate::simulation::HealthBug;
 use crate::tables::{self, MAX_COPIES, keys};
 use crate::{ContentId, ExtentAt, Fault, FileId, ReadStore, Table, query};
 
 /// The extents that are kept as examples of each kind of shortage.
-const EXAMPLES: usize = 20;
+const MAX_EXAMPLES: usize = 20;
 /// Maximum files that a scan tracks, in about 10 MB. Beyond that, a file of several contents may count more than once.
-const REMEMBERED_FILES: usize = 100_000;
+const MAX_TRACKED_FILES: usize = 100_000;
 /// The minimum margin with which a write is committed.
 const ONE_COPY: Margin = Margin { disks: 1, machines: 1, zones: 1 };
 
 /// How an extent falls short of the target, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Shortage {
+enum CopyShortage {
     /// The extent has this number of valid copies.
     Copies(usize),
     WrittenOff,
 }
 
-impl Shortage {
+impl CopyShortage {
     fn of(model: &RedundancyModel, extent: &Extent) -> Option<Self> {
         let margin = model.margin(extent);
         if margin.covers(model.target()) {
@@ -57,7 +57,7 @@ enum ExtentOwner {
 struct ShortExtent {
     at: ExtentAt,
     owner: ExtentOwner,
-    shortage: Shortage,
+    shortage: CopyShortage,
     size: u64,
     margin: Margin,
     missing_copies: u64,
@@ -65,23 +65,23 @@ struct ShortExtent {
 
 /// The under-replicated extents among consecutive rows of one snapshot.
 #[derive(Debug)]
-pub struct ScanPage {
-    conditions: Conditions,
-    tallies: Vec<Tally>,
+pub struct RedundancyScanPage {
+    conditions: MeasurementConditions,
+    tallies: Vec<ReplicaTally>,
     short: Vec<ShortExtent>,
     has_unqueued: bool,
     /// Where the next page begins.
     next: Option<ExtentAt>,
 }
 
-impl ScanPage {
+impl RedundancyScanPage {
     /// Reads at most `limit` contents and `limit` rows of extents, starting at [`RedundancyScan::position`].
     ///
     /// # Errors
     /// When the storage fails.
     pub fn read(store: &dyn ReadStore, from: Option<ExtentAt>, limit: usize) -> Result<Self, Fault> {
         let model = RedundancyModel::read(store)?;
-        let (conditions, tallies) = (Conditions::read(store, &model)?, tallies(store)?);
+        let (conditions, tallies) = (MeasurementConditions::read(store, &model)?, tallies(store)?);
         let mut page = Self { conditions, tallies, short: Vec::new(), has_unqueued: false, next: None };
         let from = from.unwrap_or(ContentId(0).start());
         let (mut rows_left, mut deleted) = (limit, None);
@@ -94,20 +94,20 @@ impl ScanPage {
             let content = Content::from_bytes(&value)?;
             let mut extents = match &content.layout {
                 _ if content.is_dead() => Vec::new(),
-                Layout::One(extent) => vec![(start, extent.clone())],
-                Layout::Many(_) => tables::extents_of(store, start.content_id, start.offset, rows_left + 1)?,
+                ContentLayout::One(extent) => vec![(start, extent.clone())],
+                ContentLayout::Many(_) => tables::extents_of(store, start.content_id, start.offset, rows_left + 1)?,
                 // The scan reaches the contents that these refer to.
-                Layout::Pieces(_) | Layout::Slices(_) => Vec::new(),
+                ContentLayout::Pieces(_) | ContentLayout::Slices(_) => Vec::new(),
             };
             if extents.len() > rows_left {
                 page.next = extents.pop().map(|(at, _)| at);
             }
             rows_left -= extents.len().max(1);
             for (at, extent) in extents {
-                let Some(shortage) = Shortage::of(&model, &extent) else { continue };
+                let Some(shortage) = CopyShortage::of(&model, &extent) else { continue };
                 let Some(owner) = owner(store, at.content_id, &content, &mut deleted)? else { continue };
                 page.has_unqueued = page.has_unqueued || is_unqueued(store, &model, &page.conditions, at, &extent)?;
-                if extent.owed.is_none() && Bug::HealthFromRepairQueue.is_injected() {
+                if extent.owed.is_none() && HealthBug::HealthFromRepairQueue.is_injected() {
                     continue;
                 }
                 let margin = model.margin(&extent);
@@ -122,7 +122,7 @@ impl ScanPage {
     }
 }
 
-fn tallies(store: &dyn ReadStore) -> Result<Vec<Tally>, Fault> {
+fn tallies(store: &dyn ReadStore) -> Result<Vec<ReplicaTally>, Fault> {
     Ok(tables::servers(store)?.iter().map(Server::tally).collect())
 }
 
@@ -154,7 +154,7 @@ fn owner(
 fn is_unqueued(
     store: &dyn ReadStore,
     model: &RedundancyModel,
-    conditions: &Conditions,
+    conditions: &MeasurementConditions,
     at: ExtentAt,
     extent: &Extent,
 ) -> Result<bool, Fault> {
@@ -176,23 +176,23 @@ fn is_unqueued(
 
 /// A scan in progress.
 #[derive(Debug, Default)]
-pub struct Scan {
+pub struct RedundancyScan {
     position: Option<ExtentAt>,
-    partial: Option<Measurement>,
+    partial: Option<RedundancyMeasurement>,
     /// The shortage under which each file is counted.
-    files: BTreeMap<ExtentOwner, Shortage>,
+    files: BTreeMap<ExtentOwner, CopyShortage>,
 }
 
-impl Scan {
+impl RedundancyScan {
     /// Where the next page begins.
     pub const fn position(&self) -> Option<ExtentAt> {
         self.position
     }
 
-    /// Adds the next page, and returns the result after the last one. A change of the conditions does not restart the scan,
-    /// which would then never end while a disk keeps failing. It makes the result outdated instead.
-    pub fn add(&mut self, page: ScanPage) -> Option<Measurement> {
-        let measurement = self.partial.get_or_insert_with(|| Measurement {
+    /// Adds the next page, and returns the result after the last one. A change of the conditions does not restart the
+    /// scan, which would then never end while a disk keeps failing. It makes the result outdated instead.
+    pub fn add(&mut self, page: RedundancyScanPage) -> Option<RedundancyMeasurement> {
+        let measurement = self.partial.get_or_insert_with(|| RedundancyMeasurement {
             report: RedundancyReport { is_current: true, weakest: page.conditions.best_margin(), ..Default::default() },
             conditions: page.conditions.clone(),
             tallies: page.tallies,
@@ -204,7 +204,7 @@ impl Scan {
         for extent in &page.short {
             measurement.add(extent);
             if self.files.get(&extent.owner).is_none_or(|counted| extent.shortage < *counted) {
-                if self.files.len() == REMEMBERED_FILES {
+                if self.files.len() == MAX_TRACKED_FILES {
                     self.files.pop_first();
                 }
                 extent.shortage.amount(&mut measurement.report).files += 1;
@@ -220,27 +220,27 @@ impl Scan {
 
 /// The result of a complete scan, with the evidence that shows whether it still holds.
 #[derive(Debug)]
-pub struct Measurement {
+pub struct RedundancyMeasurement {
     report: RedundancyReport,
-    conditions: Conditions,
+    conditions: MeasurementConditions,
     /// The servers' counters when the scan began.
-    tallies: Vec<Tally>,
+    tallies: Vec<ReplicaTally>,
     /// The last extents found of each shortage. Repair works in about the same order, so it reaches these last.
-    examples: BTreeMap<Shortage, VecDeque<ExtentAt>>,
+    examples: BTreeMap<CopyShortage, VecDeque<ExtentAt>>,
     has_unqueued: bool,
 }
 
-impl Measurement {
+impl RedundancyMeasurement {
     fn add(&mut self, extent: &ShortExtent) {
         let report = &mut self.report;
         let amount = extent.shortage.amount(report);
         amount.bytes = amount.bytes.saturating_add(extent.size);
         report.bytes_to_copy = report.bytes_to_copy.saturating_add(extent.size.saturating_mul(extent.missing_copies));
-        if extent.shortage != Shortage::WrittenOff {
+        if extent.shortage != CopyShortage::WrittenOff {
             report.weakest = report.weakest.weakest(extent.margin);
         }
         let examples = self.examples.entry(extent.shortage).or_default();
-        examples.truncate(EXAMPLES - 1);
+        examples.truncate(MAX_EXAMPLES - 1);
         examples.push_front(extent.at);
     }
 
@@ -271,11 +271,12 @@ impl Measurement {
     pub fn report_at(&self, store: &dyn ReadStore) -> Result<RedundancyReport, Fault> {
         let model = RedundancyModel::read(store)?;
         let mut report = self.report.clone();
-        report.is_current &= Conditions::read(store, &model)? == self.conditions;
+        report.is_current &= MeasurementConditions::read(store, &model)? == self.conditions;
         for (shortage, examples) in &self.examples {
             let before = report.examples.len();
             for at in examples {
-                if tables::live_extent(store, *at)?.and_then(|extent| Shortage::of(&model, &extent)) == Some(*shortage)
+                if tables::live_extent(store, *at)?.and_then(|extent| CopyShortage::of(&model, &extent))
+                    == Some(*shortage)
                 {
                     report.examples.push(*at);
                 }
@@ -288,7 +289,8 @@ impl Measurement {
         if report.endangered().bytes == 0 {
             report.bytes_to_copy = 0;
         }
-        // An extent that was written since is queued for repair, unless it has all that the accepting servers can provide.
+        // An extent that was written since is queued for repair, unless it has all that the accepting servers can
+        // provide.
         if has_queued_repairs(store)? {
             report.weakest = report.weakest.weakest(ONE_COPY);
         }

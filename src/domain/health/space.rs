@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::redundancy::Margin;
 use crate::rows::Server;
 
-/// The bytes of files that still fit with the `target` margin, if they are placed ideally. `free` has the servers that accept
-/// files, each with the bytes that it may still take.
+/// The bytes of files that still fit with the `target` margin, if they are placed ideally. `free` has the servers that
+/// accept files, each with the bytes that it may still take.
 pub fn usable_free_bytes(free: &[(&Server, u64)], target: Margin) -> u64 {
     let by_domain = |name: fn(&Server) -> &str| {
         let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
@@ -21,8 +21,8 @@ pub fn usable_free_bytes(free: &[(&Server, u64)], target: Margin) -> u64 {
         .min(fitting(by_domain(|server| &server.zone), target.zones))
 }
 
-/// The bytes that fit if each is stored in `copies` different domains. The largest domains take only one copy each, so the
-/// remaining copies must fit into the others.
+/// The bytes that fit if each is stored in `copies` different domains. The largest domains take only one copy each, so
+/// the remaining copies must fit into the others.
 fn fitting(mut free: Vec<u64>, copies: usize) -> u64 {
     free.sort_unstable_by(|one, other| other.cmp(one));
     let without = |largest: usize| free.iter().skip(largest).copied().fold(0, u64::saturating_add);

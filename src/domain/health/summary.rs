@@ -1,7 +1,7 @@
 //! The result of measuring redundancy.
 
 use crate::ExtentAt;
-use crate::query::Maintenance;
+use crate::query::MaintenanceBacklog;
 use crate::redundancy::Margin;
 use crate::tables::MAX_COPIES;
 
@@ -49,7 +49,7 @@ impl RedundancyReport {
     }
 
     /// The pending repairs, which are 0 only if nothing is queued and no file was found short.
-    pub fn pending(&self, maintenance: &Maintenance) -> u64 {
+    pub fn pending(&self, maintenance: &MaintenanceBacklog) -> u64 {
         match maintenance.pending() {
             0 => self.short_files(),
             queued => queued,

@@ -1,7 +1,7 @@
 //! Evaluates ACLs, and builds the ACL that a request specifies.
 
 use super::action::Action;
-use super::context::{Request, Target};
+use super::context::{IamRequest, IamTarget};
 use crate::UserId;
 use crate::rows::{Acl, AclGrant, AclGrantee, AclPermission, Ownership, PublicAccessBlock};
 
@@ -104,8 +104,8 @@ pub fn refusal_of_acl(
     }
 }
 
-/// The ACL to store with a new object. `writer` owns the object unless the ownership controls give it to the bucket's owner.
-/// Check the result with [`refusal_of_acl`].
+/// The ACL to store with a new object. `writer` owns the object unless the ownership controls give it to the bucket's
+/// owner. Check the result with [`refusal_of_acl`].
 pub fn new_object_acl(
     requested: Option<AclRequest>,
     writer: UserId,
@@ -122,7 +122,7 @@ pub fn new_object_acl(
 }
 
 /// The ACL that governs an action and the permission that it must grant. `None` if ACLs do not apply.
-pub(super) fn governing<'a>(action: Action, target: &Target<'a>) -> Option<(&'a Acl, AclPermission)> {
+pub(super) fn governing<'a>(action: Action, target: &IamTarget<'a>) -> Option<(&'a Acl, AclPermission)> {
     use Action as A;
     if target.ownership == Some(Ownership::BucketOwnerEnforced) {
         return None;
@@ -149,7 +149,7 @@ pub(super) fn governing<'a>(action: Action, target: &Target<'a>) -> Option<(&'a 
     acl.map(|acl| (acl, permission))
 }
 
-pub(super) fn permits(acl: &Acl, needed: AclPermission, request: &Request<'_>, block: PublicAccessBlock) -> bool {
+pub(super) fn permits(acl: &Acl, needed: AclPermission, request: &IamRequest<'_>, block: PublicAccessBlock) -> bool {
     let is_grantee = |grantee| match grantee {
         AclGrantee::Account(account) => request.requester.is_some_and(|requester| requester.is(account)),
         AclGrantee::AllUsers => !block.ignore_public_acls,

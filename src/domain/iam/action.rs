@@ -2,7 +2,7 @@
 
 use super::pattern::matches;
 use crate::record::declare::numbered;
-use crate::rows::Pattern;
+use crate::rows::PolicyPattern;
 
 macro_rules! actions {
     ($($(#[$meta:meta])* $variant:ident = $number:literal),* $(,)?) => {
@@ -54,7 +54,8 @@ actions! {
     GetObjectLegalHold = 23,
     PutObjectLegalHold = 24,
     BypassGovernanceRetention = 25,
-    /// Sending tags with a new object. Policies call it `PutObjectTagging`, and an ACL that allows the write allows it too.
+    /// Sending tags with a new object. Policies call it `PutObjectTagging`, and an ACL that allows the write allows it
+    /// too.
     PutNewObjectTagging = 26,
 
     ListBucket = 40,
@@ -143,7 +144,7 @@ impl Action {
     }
 
     /// Whether a lower-case pattern of a policy matches it.
-    pub fn is_named_by(self, pattern: &Pattern) -> bool {
+    pub fn is_named_by(self, pattern: &PolicyPattern) -> bool {
         matches(pattern, &self.name().to_ascii_lowercase(), None)
     }
 
@@ -153,8 +154,9 @@ impl Action {
     }
 }
 
-/// Whether a lower-case pattern matches any known action. A misspelt action in a `Deny` would otherwise protect nothing.
-pub fn names_an_action(pattern: &Pattern) -> bool {
+/// Whether a lower-case pattern matches any known action. A misspelt action in a `Deny` would otherwise protect
+/// nothing.
+pub fn names_an_action(pattern: &PolicyPattern) -> bool {
     let mut names = Action::ALL.iter().map(|action| action.name()).chain(OTHER_ACTIONS.iter().copied());
     names.any(|name| matches(pattern, &name.to_ascii_lowercase(), None))
 }

@@ -2,16 +2,16 @@
 
 use core::net::IpAddr;
 
-use super::context::{Request, Target, values};
-use super::pattern::Matcher;
-use crate::rows::{Comparison, ConditionTest, IpNetwork, PolicyCondition};
+use super::context::{IamRequest, IamTarget, values};
+use super::pattern::PatternMatcher;
+use crate::rows::{ConditionTest, IpNetwork, PolicyComparison, PolicyCondition};
 
 /// Whether a condition holds. `None` if the request's values cannot be examined or are not of the key's type.
 pub(super) fn holds(
     condition: &PolicyCondition,
-    request: &Request<'_>,
-    target: &Target<'_>,
-    matcher: &Matcher<'_>,
+    request: &IamRequest<'_>,
+    target: &IamTarget<'_>,
+    matcher: &PatternMatcher<'_>,
 ) -> Option<bool> {
     let values = values(&condition.key, request, target)?;
     if values.is_empty() {
@@ -24,7 +24,7 @@ pub(super) fn holds(
     Some(if condition.for_all { passed == values.len() } else { passed > 0 })
 }
 
-fn passes(test: &ConditionTest, value: &str, matcher: &Matcher<'_>) -> Option<bool> {
+fn passes(test: &ConditionTest, value: &str, matcher: &PatternMatcher<'_>) -> Option<bool> {
     Some(match test {
         ConditionTest::Text { patterns } => patterns.iter().any(|pattern| matcher.matches(pattern, value)),
         ConditionTest::TextIgnoringCase { patterns } => {
@@ -35,11 +35,11 @@ fn passes(test: &ConditionTest, value: &str, matcher: &Matcher<'_>) -> Option<bo
         ConditionTest::Number { comparison, bounds } => {
             let number: u64 = value.parse().ok()?;
             bounds.iter().any(|bound| match comparison {
-                Comparison::Equal => number == *bound,
-                Comparison::Less => number < *bound,
-                Comparison::LessOrEqual => number <= *bound,
-                Comparison::Greater => number > *bound,
-                Comparison::GreaterOrEqual => number >= *bound,
+                PolicyComparison::Equal => number == *bound,
+                PolicyComparison::Less => number < *bound,
+                PolicyComparison::LessOrEqual => number <= *bound,
+                PolicyComparison::Greater => number > *bound,
+                PolicyComparison::GreaterOrEqual => number >= *bound,
             })
         }
         ConditionTest::Address { networks } => {

@@ -21,13 +21,13 @@ const REQUEST_TAG_KEYS: &str = "s3:requestobjecttagkeys";
 
 /// The authenticated user who makes a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Requester<'a> {
+pub struct IamRequester<'a> {
     pub user: UserId,
     pub name: &'a str,
     pub groups: &'a [GroupId],
 }
 
-impl Requester<'_> {
+impl IamRequester<'_> {
     /// Whether the id is that of the user or of one of the user's groups.
     pub(super) fn is(&self, account: UserId) -> bool {
         self.user == account || self.groups.iter().any(|group| group.grantee() == account)
@@ -35,19 +35,19 @@ impl Requester<'_> {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Request<'a> {
+pub struct IamRequest<'a> {
     /// `None` for an anonymous request.
-    pub requester: Option<Requester<'a>>,
+    pub requester: Option<IamRequester<'a>>,
     pub action: Action,
     /// The object's key. `None` for an action on the bucket.
     pub key: Option<&'a str>,
-    pub context: &'a Context,
+    pub context: &'a ConditionContext,
     pub now: WallTime,
 }
 
 /// The stored state of the bucket and the object that a request addresses.
 #[derive(Clone, Copy, Debug)]
-pub struct Target<'a> {
+pub struct IamTarget<'a> {
     pub owner: UserId,
     pub policy: Option<&'a BucketPolicy>,
     pub bucket_acl: Option<&'a Acl>,
@@ -62,7 +62,7 @@ pub struct Target<'a> {
 record! {
     /// The condition keys that come from the connection, the headers and the query of a request.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
-    pub struct Context as "request context" {
+    pub struct ConditionContext as "request context" {
         /// A key with several values occurs several times.
         values: Vec<NamedText> = 1,
         /// Values were dropped to bound the size, so no condition on these keys can be decided.
@@ -72,15 +72,15 @@ record! {
     }
 }
 
-impl Context {
-    /// For a request through another API than S3. It has no S3 headers, and conditions on its connection or its time count
-    /// against it: a `Deny` applies and an `Allow` does not.
+impl ConditionContext {
+    /// For a request through another API than S3. It has no S3 headers, and conditions on its connection or its time
+    /// count against it: a `Deny` applies and an `Allow` does not.
     pub fn without_connection() -> Self {
         Self { lacks_connection: true, ..Self::default() }
     }
 
-    /// Adds a value of a condition key, such as `aws:SourceIp`. Dates are seconds since the Unix epoch. Unknown keys are
-    /// skipped, because no policy can name them.
+    /// Adds a value of a condition key, such as `aws:SourceIp`. Dates are seconds since the Unix epoch. Unknown keys
+    /// are skipped, because no policy can name them.
     pub fn add(&mut self, key: &str, value: &str) {
         let Some((name, _)) = condition_key(key) else { return };
         if self.values.len() >= MAX_CONTEXT_VALUES || name.len() > MAX_VALUE_BYTES {
@@ -101,7 +101,7 @@ impl Context {
 
 /// The kind of value that a condition key has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyType {
+pub enum ConditionKeyType {
     Text,
     Number,
     Date,
@@ -109,16 +109,16 @@ pub enum KeyType {
 }
 
 /// The canonical spelling and the type of a supported condition key. Only the name of a tag is case-sensitive.
-pub fn condition_key(key: &str) -> Option<(String, KeyType)> {
+pub fn condition_key(key: &str) -> Option<(String, ConditionKeyType)> {
     if let Some((family, tag)) = key.split_once('/') {
         let family = format!("{}/", family.to_ascii_lowercase());
-        return [EXISTING_TAG, REQUEST_TAG].contains(&family.as_str()).then(|| (family + tag, KeyType::Text));
+        return [EXISTING_TAG, REQUEST_TAG].contains(&family.as_str()).then(|| (family + tag, ConditionKeyType::Text));
     }
     let key = key.to_ascii_lowercase();
     let key_type = match key.as_str() {
-        "aws:sourceip" => KeyType::Address,
-        "aws:currenttime" | "aws:epochtime" | "s3:object-lock-retain-until-date" => KeyType::Date,
-        "s3:max-keys" | "s3:object-lock-remaining-retention-days" => KeyType::Number,
+        "aws:sourceip" => ConditionKeyType::Address,
+        "aws:currenttime" | "aws:epochtime" | "s3:object-lock-retain-until-date" => ConditionKeyType::Date,
+        "s3:max-keys" | "s3:object-lock-remaining-retention-days" => ConditionKeyType::Number,
         "aws:principalaccount"
         | "aws:principaltype"
         | "aws:referer"
@@ -149,15 +149,15 @@ pub fn condition_key(key: &str) -> Option<(String, KeyType)> {
         | "s3:x-amz-server-side-encryption-aws-kms-key-id"
         | "s3:x-amz-server-side-encryption-customer-algorithm"
         | "s3:x-amz-storage-class"
-        | "s3:x-amz-website-redirect-location" => KeyType::Text,
+        | "s3:x-amz-website-redirect-location" => ConditionKeyType::Text,
         _ => return None,
     };
     Some((key, key_type))
 }
 
-/// The values of a canonical key. `None` if they are unknown, too large or ambiguous: of a repeated parameter, one value
-/// could satisfy the policy while the other takes effect.
-pub(super) fn values<'a>(key: &str, request: &Request<'a>, target: &Target<'a>) -> Option<Vec<Cow<'a, str>>> {
+/// The values of a canonical key. `None` if they are unknown, too large or ambiguous: of a repeated parameter, one
+/// value could satisfy the policy while the other takes effect.
+pub(super) fn values<'a>(key: &str, request: &IamRequest<'a>, target: &IamTarget<'a>) -> Option<Vec<Cow<'a, str>>> {
     let named = |list: &'a [NamedText], name: &str| -> Vec<Cow<'a, str>> {
         list.iter().filter(|item| item.name == name).map(|item| item.value.as_str().into()).collect()
     };
@@ -183,6 +183,7 @@ pub(super) fn values<'a>(key: &str, request: &Request<'a>, target: &Target<'a>) 
             None => named(&request.context.values, key),
         },
     };
-    let most = if key == REQUEST_TAG_KEYS { MAX_TAGS } else { 1 };
-    (values.len() <= most && values.iter().map(|value| value.len()).sum::<usize>() <= MAX_VALUE_BYTES).then_some(values)
+    let max_values = if key == REQUEST_TAG_KEYS { MAX_TAGS } else { 1 };
+    (values.len() <= max_values && values.iter().map(|value| value.len()).sum::<usize>() <= MAX_VALUE_BYTES)
+        .then_some(values)
 }

@@ -5,7 +5,7 @@
 
 use super::pattern::search_cost;
 use crate::path::MAX_PATH_BYTES;
-use crate::rows::{BucketPolicy, ConditionTest, Pattern};
+use crate::rows::{BucketPolicy, ConditionTest, PolicyPattern};
 
 /// Decoding a statement, a condition or a part of a pattern.
 const LOAD_ELEMENT: usize = 150;
@@ -28,8 +28,8 @@ pub(crate) struct PolicyCost {
 
 impl PolicyCost {
     pub(crate) fn of(policy: &BucketPolicy) -> Self {
-        let parts = |patterns: &[Pattern]| patterns.iter().map(|pattern| 1 + pattern.parts.len()).sum::<usize>();
-        let search = |patterns: &[Pattern]| SEARCH_STEP * patterns.iter().map(search_cost).sum::<usize>();
+        let parts = |patterns: &[PolicyPattern]| patterns.iter().map(|pattern| 1 + pattern.parts.len()).sum::<usize>();
+        let search = |patterns: &[PolicyPattern]| SEARCH_STEP * patterns.iter().map(search_cost).sum::<usize>();
         let (mut cost, mut elements) = (Self { load: 0, evaluation: LOOKUP, per_path_byte: 1 }, 0);
         for statement in &policy.statements {
             elements += 1 + statement.principals.len() + parts(&statement.actions) + parts(&statement.resources);

@@ -3,8 +3,10 @@
 use super::acls::{AclRefusal, refusal_of_acl};
 use super::pattern::search_cost;
 use crate::record::Record;
-use crate::rows::{Acl, BucketPolicy, ConditionTest, Effect, Ownership, Pattern, PublicAccessBlock, Statement};
-use crate::stop::{Stop, reject, require};
+use crate::rows::{
+    Acl, BucketPolicy, ConditionTest, Ownership, PolicyEffect, PolicyPattern, PolicyStatement, PublicAccessBlock,
+};
+use crate::rule_error::{RuleError, reject, require};
 use crate::{RejectionKind, UserId};
 
 /// Amazon's limits.
@@ -29,7 +31,7 @@ pub fn exceeded_limit(policy: &BucketPolicy) -> Option<String> {
             "a policy may have at most {MAX_SEARCH_COST} patterns with several *, and one with ? or a variable between \
              two * counts once per character there: simplify the patterns"
         ))
-    } else if statements().any(|statement| statement.not_principals && statement.effect == Effect::Allow) {
+    } else if statements().any(|statement| statement.not_principals && statement.effect == PolicyEffect::Allow) {
         Some("NotPrincipal is allowed only with the effect Deny: name the principals instead".to_owned())
     } else {
         None
@@ -37,7 +39,7 @@ pub fn exceeded_limit(policy: &BucketPolicy) -> Option<String> {
 }
 
 /// The patterns that are matched against text from the request.
-fn searched(statement: &Statement) -> impl Iterator<Item = &Pattern> {
+fn searched(statement: &PolicyStatement) -> impl Iterator<Item = &PolicyPattern> {
     let in_conditions = statement.conditions.iter().flat_map(|condition| match &condition.test {
         ConditionTest::Text { patterns } | ConditionTest::TextIgnoringCase { patterns } => patterns.as_slice(),
         _ => &[],
@@ -45,11 +47,11 @@ fn searched(statement: &Statement) -> impl Iterator<Item = &Pattern> {
     statement.resources.iter().chain(in_conditions)
 }
 
-pub(crate) fn check_policy(policy: &BucketPolicy) -> Result<(), Stop> {
+pub(crate) fn check_policy(policy: &BucketPolicy) -> Result<(), RuleError> {
     exceeded_limit(policy).map_or(Ok(()), |detail| Err(reject(RejectionKind::InvalidRequest, detail)))
 }
 
-pub(crate) fn check_acl(acl: &Acl) -> Result<(), Stop> {
+pub(crate) fn check_acl(acl: &Acl) -> Result<(), RuleError> {
     let detail = "an ACL may have at most 100 grants: grant to a group instead";
     require(acl.grants.len() <= MAX_ACL_GRANTS, RejectionKind::InvalidRequest, detail)
 }
@@ -60,7 +62,7 @@ pub(crate) fn check_object_acl(
     bucket_owner: UserId,
     ownership: Option<Ownership>,
     block: PublicAccessBlock,
-) -> Result<(), Stop> {
+) -> Result<(), RuleError> {
     check_acl(acl)?;
     match refusal_of_acl(acl, bucket_owner, ownership, block) {
         Some(refusal @ AclRefusal::Disabled) => Err(reject(RejectionKind::InvalidRequest, refusal.message())),

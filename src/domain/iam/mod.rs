@@ -17,11 +17,11 @@ mod tests;
 
 pub use acls::{AclRefusal, AclRequest, CannedAcl, new_object_acl, refusal_of_acl};
 pub use action::{Action, names_an_action};
-pub use context::{Context, KeyType, Request, Requester, Target, condition_key};
+pub use context::{ConditionContext, ConditionKeyType, IamRequest, IamRequester, IamTarget, condition_key};
 pub(crate) use cost::PolicyCost;
 pub(crate) use decision::evaluate_cached;
-pub use decision::{Decision, evaluate};
+pub use decision::{IamDecision, evaluate};
 pub use limits::{MAX_ACL_GRANTS, MAX_POLICY_BYTES, exceeded_limit};
 pub(crate) use limits::{check_acl, check_object_acl, check_policy};
 pub(crate) use pattern::SearchCache;
-pub use pattern::{Syntax, compile_pattern, may_match_bucket};
+pub use pattern::{PatternSyntax, compile_pattern, may_match_bucket};

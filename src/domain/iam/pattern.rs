@@ -4,18 +4,18 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use crate::rows::{Pattern, PatternPart};
+use crate::rows::{PatternPart, PolicyPattern};
 
 /// Which characters of a policy's string are special.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Syntax {
+pub struct PatternSyntax {
     pub wildcards: bool,
     /// `${...}`, which the language has since version 2012-10-17.
     pub variables: bool,
 }
 
 /// The values of the policy variables. An anonymous request has none, and matches no pattern that uses one.
-pub(super) struct Variables<'a> {
+pub(super) struct PolicyVariables<'a> {
     pub(super) name: &'a str,
     pub(super) id: String,
 }
@@ -24,7 +24,7 @@ pub(super) struct Variables<'a> {
 const VARIABLE_COST: usize = 8;
 
 /// Returns `None` for an unknown or unterminated variable.
-pub fn compile_pattern(text: &str, syntax: Syntax) -> Option<Pattern> {
+pub fn compile_pattern(text: &str, syntax: PatternSyntax) -> Option<PolicyPattern> {
     let (mut parts, mut rest) = (Vec::new(), text);
     while let Some(first) = rest.chars().next() {
         rest = &rest[first.len_utf8()..];
@@ -49,20 +49,20 @@ pub fn compile_pattern(text: &str, syntax: Syntax) -> Option<Pattern> {
             (_, part) => parts.push(part),
         }
     }
-    Some(Pattern { parts })
+    Some(PolicyPattern { parts })
 }
 
 /// Whether the bucket part of a resource, which is the text before its first slash, can stand for this bucket.
-pub fn may_match_bucket(pattern: &Pattern, bucket: &str) -> bool {
+pub fn may_match_bucket(pattern: &PolicyPattern, bucket: &str) -> bool {
     let widen = |part: &PatternPart| match part {
         PatternPart::UserName | PatternPart::UserId => PatternPart::AnyText,
         other => other.clone(),
     };
-    matches(&Pattern { parts: pattern.parts.iter().map(widen).collect() }, bucket, None)
+    matches(&PolicyPattern { parts: pattern.parts.iter().map(widen).collect() }, bucket, None)
 }
 
-pub(super) fn matches(pattern: &Pattern, text: &str, variables: Option<&Variables<'_>>) -> bool {
-    Matcher { variables, searches: &SearchCache::default() }.matches(pattern, text)
+pub(super) fn matches(pattern: &PolicyPattern, text: &str, variables: Option<&PolicyVariables<'_>>) -> bool {
+    PatternMatcher { variables, searches: &SearchCache::default() }.matches(pattern, text)
 }
 
 /// The last searches of each pattern, for one policy and one requester. It never changes a result.
@@ -70,9 +70,9 @@ pub(super) fn matches(pattern: &Pattern, text: &str, variables: Option<&Variable
 /// A search finds the earliest end of the pattern's inner segments, which also decides every prefix of its text. So the
 /// actions on one key cost one search together, and so do the folders of one path if the deepest is evaluated first.
 #[derive(Default)]
-pub(crate) struct SearchCache(RefCell<BTreeMap<*const PatternPart, Vec<Search>>>);
+pub(crate) struct SearchCache(RefCell<BTreeMap<*const PatternPart, Vec<CachedSearch>>>);
 
-struct Search {
+struct CachedSearch {
     text: String,
     end: Option<usize>,
 }
@@ -83,13 +83,13 @@ const SEARCHES_PER_PATTERN: usize = 4;
 /// Shorter texts, such as the names of actions, are searched again.
 pub(super) const MIN_CACHED_BYTES: usize = 48;
 
-pub(super) struct Matcher<'a> {
-    pub(super) variables: Option<&'a Variables<'a>>,
+pub(super) struct PatternMatcher<'a> {
+    pub(super) variables: Option<&'a PolicyVariables<'a>>,
     pub(super) searches: &'a SearchCache,
 }
 
-impl Matcher<'_> {
-    pub(super) fn matches(&self, pattern: &Pattern, text: &str) -> bool {
+impl PatternMatcher<'_> {
+    pub(super) fn matches(&self, pattern: &PolicyPattern, text: &str) -> bool {
         let (mut segments, variables) = (segments(pattern), self.variables);
         let Some(rest) = segments.next().and_then(|first| strip_start(first, text, variables)) else { return false };
         let Some(last) = segments.next_back() else { return rest.is_empty() };
@@ -107,14 +107,14 @@ impl Matcher<'_> {
         }
         let end = search().map(|rest| text.len() - rest.len());
         searches.truncate(SEARCHES_PER_PATTERN - 1);
-        searches.insert(0, Search { text: text.to_owned(), end });
+        searches.insert(0, CachedSearch { text: text.to_owned(), end });
         end.is_some()
     }
 }
 
 /// The most comparisons that [`PatternMatcher::matches`] makes per character of the text. It is 0 for a pattern with at
 /// most one `*`.
-pub(super) fn search_cost(pattern: &Pattern) -> usize {
+pub(super) fn search_cost(pattern: &PolicyPattern) -> usize {
     let part_cost = |part: &PatternPart| match part {
         PatternPart::Text(text) => text.len(),
         PatternPart::AnyText | PatternPart::AnyCharacter => 1,
@@ -130,11 +130,11 @@ pub(super) fn search_cost(pattern: &Pattern) -> usize {
     costs.max().unwrap_or(0)
 }
 
-fn segments(pattern: &Pattern) -> impl DoubleEndedIterator<Item = &[PatternPart]> {
+fn segments(pattern: &PolicyPattern) -> impl DoubleEndedIterator<Item = &[PatternPart]> {
     pattern.parts.split(|part| matches!(part, PatternPart::AnyText))
 }
 
-fn literal<'a>(part: &'a PatternPart, variables: Option<&'a Variables<'_>>) -> Option<&'a str> {
+fn literal<'a>(part: &'a PatternPart, variables: Option<&'a PolicyVariables<'_>>) -> Option<&'a str> {
     match part {
         PatternPart::Text(text) => Some(text),
         PatternPart::UserName => variables.map(|variables| variables.name),
@@ -143,14 +143,14 @@ fn literal<'a>(part: &'a PatternPart, variables: Option<&'a Variables<'_>>) -> O
     }
 }
 
-fn strip_start<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&Variables<'_>>) -> Option<&'t str> {
+fn strip_start<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&PolicyVariables<'_>>) -> Option<&'t str> {
     segment.iter().try_fold(text, |rest, part| match part {
         PatternPart::AnyCharacter => rest.strip_prefix(|_: char| true),
         _ => rest.strip_prefix(literal(part, variables)?),
     })
 }
 
-fn strip_end<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&Variables<'_>>) -> Option<&'t str> {
+fn strip_end<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&PolicyVariables<'_>>) -> Option<&'t str> {
     segment.iter().try_rfold(text, |rest, part| match part {
         PatternPart::AnyCharacter => rest.strip_suffix(|_: char| true),
         _ => rest.strip_suffix(literal(part, variables)?),
@@ -158,7 +158,7 @@ fn strip_end<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&Vari
 }
 
 /// The text after the first occurrence of a segment.
-fn skip_past<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&Variables<'_>>) -> Option<&'t str> {
+fn skip_past<'t>(segment: &[PatternPart], text: &'t str, variables: Option<&PolicyVariables<'_>>) -> Option<&'t str> {
     match segment {
         [] => Some(text),
         // The standard library searches in linear time.

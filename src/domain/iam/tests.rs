@@ -2,17 +2,17 @@
 
 use proptest::prelude::*;
 
-use super::pattern::{MIN_CACHED_BYTES, Matcher, Variables, matches, search_cost};
+use super::pattern::{MIN_CACHED_BYTES, PatternMatcher, PolicyVariables, matches, search_cost};
 use super::*;
-use crate::rows::{Acl, AclGrant, AclGrantee, AclPermission, Ownership, Pattern, PublicAccessBlock};
+use crate::rows::{Acl, AclGrant, AclGrantee, AclPermission, Ownership, PolicyPattern, PublicAccessBlock};
 use crate::{GroupId, UserId, WallTime};
 
 const OWNER: UserId = UserId(1);
 const GUEST: UserId = UserId(2);
 const TEAM: GroupId = GroupId(9);
 
-fn pattern(text: &str) -> Pattern {
-    compile_pattern(text, Syntax { wildcards: true, variables: true }).expect("the pattern is valid")
+fn pattern(text: &str) -> PolicyPattern {
+    compile_pattern(text, PatternSyntax { wildcards: true, variables: true }).expect("the pattern is valid")
 }
 
 fn naive(pattern: &[char], text: &[char]) -> bool {
@@ -44,7 +44,7 @@ fn a_pattern_built_for_backtracking_costs_one_pass() {
 
 #[test]
 fn variables_and_escapes_are_literal_text() {
-    let ada = Variables { name: "ada", id: "7".to_owned() };
+    let ada = PolicyVariables { name: "ada", id: "7".to_owned() };
     let home = pattern("home/${aws:username}/${aws:userid}*");
     assert!(matches(&home, "home/ada/7/x", Some(&ada)));
     assert!(!matches(&home, "home/bob/7/x", Some(&ada)));
@@ -52,20 +52,29 @@ fn variables_and_escapes_are_literal_text() {
     assert!(matches(&pattern("a${*}${?}${$}"), "a*?$", None));
     assert!(!matches(&pattern("a${*}"), "ab", None));
     for invalid in ["${aws:other}", "${aws:username"] {
-        assert_eq!(compile_pattern(invalid, Syntax { wildcards: true, variables: true }), None);
+        assert_eq!(compile_pattern(invalid, PatternSyntax { wildcards: true, variables: true }), None);
     }
 }
 
-fn private() -> Target<'static> {
+fn private() -> IamTarget<'static> {
     let block = PublicAccessBlock::default();
-    Target { owner: OWNER, policy: None, bucket_acl: None, ownership: None, block, object_acl: None, object_tags: &[] }
+    IamTarget {
+        owner: OWNER,
+        policy: None,
+        bucket_acl: None,
+        ownership: None,
+        block,
+        object_acl: None,
+        object_tags: &[],
+    }
 }
 
 /// The actions that a user, who is in `TEAM`, is allowed.
-fn allowed(user: Option<UserId>, target: &Target<'_>) -> Vec<Action> {
-    let (requester, context) = (user.map(|user| Requester { user, name: "ada", groups: &[TEAM] }), Context::default());
-    let request = |action| Request { requester, action, key: Some("key"), context: &context, now: WallTime(0) };
-    Action::ALL.iter().copied().filter(|action| evaluate(&request(*action), target) == Decision::Allowed).collect()
+fn allowed(user: Option<UserId>, target: &IamTarget<'_>) -> Vec<Action> {
+    let (requester, context) =
+        (user.map(|user| IamRequester { user, name: "ada", groups: &[TEAM] }), ConditionContext::default());
+    let request = |action| IamRequest { requester, action, key: Some("key"), context: &context, now: WallTime(0) };
+    Action::ALL.iter().copied().filter(|action| evaluate(&request(*action), target) == IamDecision::Allowed).collect()
 }
 
 fn granting(grantee: AclGrantee, permission: AclPermission) -> Acl {
@@ -84,29 +93,29 @@ fn a_bucket_acl_does_not_open_objects_and_an_object_acl_does_not_allow_writes() 
     use Action::*;
     let read = granting(AclGrantee::AllUsers, AclPermission::Read);
     let listing = [ListBucket, ListBucketVersions, ListBucketMultipartUploads];
-    assert_eq!(allowed(None, &Target { bucket_acl: Some(&read), ..private() }), listing);
+    assert_eq!(allowed(None, &IamTarget { bucket_acl: Some(&read), ..private() }), listing);
     let write = granting(AclGrantee::Account(TEAM.grantee()), AclPermission::Write);
     let writing =
         [PutObject, DeleteObject, AbortMultipartUpload, ListMultipartUploadParts, PutNewObjectAcl, PutNewObjectTagging];
-    assert_eq!(allowed(Some(GUEST), &Target { bucket_acl: Some(&write), ..private() }), writing);
-    assert_eq!(allowed(Some(GUEST), &Target { object_acl: Some(&write), ..private() }), []);
+    assert_eq!(allowed(Some(GUEST), &IamTarget { bucket_acl: Some(&write), ..private() }), writing);
+    assert_eq!(allowed(Some(GUEST), &IamTarget { object_acl: Some(&write), ..private() }), []);
 }
 
 #[test]
 fn ownership_controls_and_the_block_switch_acls_off() {
     let acl = granting(AclGrantee::AuthenticatedUsers, AclPermission::FullControl);
-    let open = Target { bucket_acl: Some(&acl), object_acl: Some(&acl), ..private() };
+    let open = IamTarget { bucket_acl: Some(&acl), object_acl: Some(&acl), ..private() };
     assert!(allowed(Some(GUEST), &open).contains(&Action::GetObject));
     assert_eq!(allowed(None, &open), []);
     let block = PublicAccessBlock { ignore_public_acls: true, ..PublicAccessBlock::default() };
-    assert_eq!(allowed(Some(GUEST), &Target { block, ..open }), []);
-    assert_eq!(allowed(Some(GUEST), &Target { ownership: Some(Ownership::BucketOwnerEnforced), ..open }), []);
+    assert_eq!(allowed(Some(GUEST), &IamTarget { block, ..open }), []);
+    assert_eq!(allowed(Some(GUEST), &IamTarget { ownership: Some(Ownership::BucketOwnerEnforced), ..open }), []);
 }
 
 #[test]
 fn the_bucket_owner_reads_the_data_but_not_the_acl_of_another_users_object() {
     let acl = Acl::private(GUEST);
-    let target = Target { object_acl: Some(&acl), ..private() };
+    let target = IamTarget { object_acl: Some(&acl), ..private() };
     let (owner, guest) = (allowed(Some(OWNER), &target), allowed(Some(GUEST), &target));
     assert!(owner.contains(&Action::GetObject) && !owner.contains(&Action::PutObjectAcl));
     assert!(guest.contains(&Action::PutObjectAcl) && !guest.contains(&Action::PutNewObjectAcl));
@@ -140,7 +149,7 @@ proptest! {
     #[test]
     fn cached_searches_agree_with_new_ones(wanted in "[*][aé?*]{0,7}", texts in ["[aéb]{0,9}", "[aéb]{0,9}"]) {
         let (wanted, searches) = (pattern(&wanted), SearchCache::default());
-        let cached = Matcher { variables: None, searches: &searches };
+        let cached = PatternMatcher { variables: None, searches: &searches };
         for text in texts.map(|text| "x".repeat(MIN_CACHED_BYTES) + &text) {
             for (end, _) in text.char_indices().rev().chain(text.char_indices()) {
                 prop_assert_eq!(cached.matches(&wanted, &text[..end]), matches(&wanted, &text[..end], None));

@@ -5,43 +5,51 @@ use crate::record::Record;
 use crate::terms::{LockProof, NewLock, Operation, Policy, Receipt};
 use crate::{
     BlobId, ClusterId, ClusterTime, Fence, FileId, FilePath, MemoryStore, Proposal, ServerId, ServerUuid, Sha256,
-    Stamped, WallTime, apply, command, tables,
+    StampedProposal, WallTime, apply, command, tables,
 };
 
 const ADA: UserId = UserId(1);
 /// The maximum size of a stored outcome.
-const KEPT_BYTES: usize = 64;
+const MAX_STORED_BYTES: usize = 64;
 /// A realistic time, so that encoded sizes match those in production.
 const NOW: u64 = 1_800_000_000_000;
 
-struct Stage {
+struct Fixture {
     store: MemoryStore,
     now: u64,
     blobs: u128,
     /// Each proposal with its response.
-    told: Vec<(Proposal, CommandResult)>,
+    history: Vec<(Proposal, CommandResult)>,
 }
 
-impl Stage {
+impl Fixture {
     fn new() -> Self {
-        let mut stage = Self { store: MemoryStore::new(), now: NOW, blobs: u128::MAX / 3, told: Vec::new() };
+        let mut fixture = Self { store: MemoryStore::new(), now: NOW, blobs: u128::MAX / 3, history: Vec::new() };
         let (cluster_id, policy) = (ClusterId(1), Policy::default());
-        stage.run(command::Bootstrap { cluster_id, name: "repeats".to_owned(), policy });
+        fixture.run(command::Bootstrap { cluster_id, name: "repeats".to_owned(), policy });
         for name in ["ada", "bob"] {
-            stage.run(command::Signup { username: name.to_owned(), password_hash: "hash".to_owned() });
+            fixture.run(command::Signup { username: name.to_owned(), password_hash: "hash".to_owned() });
         }
         for uuid in [1, 2] {
             let (url, zone) = (format!("http://server{uuid}"), String::new());
             let uuid = ServerUuid(uuid);
-            stage.run(command::RegisterServer { uuid, url, zone, capacity: 0, last: None, next: None, doubts: false });
+            fixture.run(command::RegisterServer {
+                uuid,
+                url,
+                zone,
+                capacity: 0,
+                last: None,
+                next: None,
+                doubts: false,
+            });
         }
-        tables::Counter::File.set(&mut stage.store, 1 << 32).expect("no fault in memory");
-        stage
+        tables::IdCounter::File.set(&mut fixture.store, 1 << 32).expect("no fault in memory");
+        fixture
     }
 
     fn apply(&mut self, proposal: Proposal) -> CommandResult {
         let (at, wall) = (ClusterTime(self.now), WallTime(self.now));
-        apply(&mut self.store, 1, &Stamped { at, wall, proposal }).expect("no fault in memory")
+        apply(&mut self.store, 1, &StampedProposal { at, wall, proposal }).expect("no fault in memory")
     }
 
     fn run(&mut self, command: impl Into<Command>) -> Outcome {
@@ -50,9 +58,9 @@ impl Stage {
 
     /// Applies a command with a new idempotency key, and retries at once. Returns the result and the size of the stored
     /// outcome in bytes.
-    fn once(&mut self, command: impl Into<Command>) -> (CommandResult, usize) {
+    fn run_and_retry(&mut self, command: impl Into<Command>) -> (CommandResult, usize) {
         self.now += 1000;
-        let id = format!("c:{}", self.told.len());
+        let id = format!("c:{}", self.history.len());
         let (command, fingerprint) = (command.into(), Sha256([1; 32]));
         let operation = Operation {
             user: ADA,
@@ -64,18 +72,18 @@ impl Stage {
             keeps_parents: false,
         };
         let proposal = Proposal { operation: Some(operation), ..Proposal::new(command) };
-        let answer = self.apply(proposal.clone());
-        self.told.push((proposal, answer.clone()));
+        let response = self.apply(proposal.clone());
+        self.history.push((proposal, response.clone()));
         let done = tables::operation(&self.store, ADA, &id).expect("no fault in memory").expect("it is remembered");
-        let empty = Done { kept: Kept::Whole(Ok(Outcome::Done)), ..done.clone() };
-        let kept = done.to_bytes().len() - empty.to_bytes().len();
-        self.repeat();
-        (answer, kept)
+        let empty = IdempotencyRecord { kept: StoredResult::Whole(Ok(Outcome::Done)), ..done.clone() };
+        let stored_bytes = done.to_bytes().len() - empty.to_bytes().len();
+        self.retry_all();
+        (response, stored_bytes)
     }
 
     /// Retries all proposals, and checks that each gets its first response and adds no rows.
-    fn repeat(&mut self) {
-        for (mut proposal, answer) in self.told.clone() {
+    fn retry_all(&mut self) {
+        for (mut proposal, response) in self.history.clone() {
             // A retry has uploaded other copies.
             if let Command::Write(command::Write { content, .. }) | Command::Update(command::Update { content, .. }) =
                 &mut proposal.command
@@ -84,7 +92,7 @@ impl Stage {
                 content.receipts.clear();
             }
             let before = self.store.clone();
-            assert_eq!(shown(self.apply(proposal)), shown(answer));
+            assert_eq!(user_visible(self.apply(proposal)), user_visible(response));
             // Only the number of rows is compared, because the clock may have advanced.
             let rows = |store: &MemoryStore| store.rows().count();
             assert_eq!(rows(&self.store), rows(&before));
@@ -111,56 +119,58 @@ impl Stage {
 }
 
 /// Clears the fields of a result that users cannot see.
-fn shown(mut answer: CommandResult) -> CommandResult {
-    if let Ok(Outcome::Stat(stat)) = &mut answer {
+fn user_visible(mut response: CommandResult) -> CommandResult {
+    if let Ok(Outcome::Stat(stat)) = &mut response {
         stat.content.iter_mut().for_each(|content| content.blob_id = BlobId(0));
         for replica in stat.content.iter_mut().flat_map(|content| &mut content.replicas) {
             (replica.epoch, replica.copy_id) = (Epoch(0), CopyId(0));
         }
         stat.lock.iter_mut().for_each(|lock| lock.deadline = ClusterTime(0));
     }
-    answer
+    response
 }
 
 fn at(path: &str) -> PathRef {
     PathRef { owner: None, path: FilePath::parse(path).expect("the path is valid") }
 }
 
-fn id_of(answer: &CommandResult) -> FileId {
-    match answer {
+fn id_of(response: &CommandResult) -> FileId {
+    match response {
         Ok(Outcome::Stat(stat)) => stat.file_id,
         other => panic!("{other:?} is no entry"),
     }
 }
 
 #[test]
-fn a_repeat_hears_the_first_answer_whatever_has_become_of_the_file() {
-    let mut stage = Stage::new();
+fn retry_gets_the_first_response_after_the_file_changes() {
+    let mut fixture = Fixture::new();
     let (user, precondition) = (ADA, None);
-    let content = stage.content();
-    let (made, kept) = stage.once(command::Write::new(user, at("/a/file"), content));
-    assert!(kept <= KEPT_BYTES, "a write keeps {kept} bytes");
-    let file = FileRef::Id(id_of(&made));
-    let (_, kept) = stage.once(command::Mkdir { user, at: at("/b"), keeps_nothing: false });
-    assert!(kept <= KEPT_BYTES, "a mkdir keeps {kept} bytes");
+    let content = fixture.content();
+    let (created, stored_bytes) = fixture.run_and_retry(command::Write::new(user, at("/a/file"), content));
+    assert!(stored_bytes <= MAX_STORED_BYTES, "a write keeps {stored_bytes} bytes");
+    let file = FileRef::Id(id_of(&created));
+    let (_, stored_bytes) = fixture.run_and_retry(command::Mkdir { user, at: at("/b"), keeps_nothing: false });
+    assert!(stored_bytes <= MAX_STORED_BYTES, "a mkdir keeps {stored_bytes} bytes");
 
     // The file is updated, locked, renamed and deleted.
-    let (content, by_path) = (stage.content(), FileRef::Path(at("/a/file")));
+    let (content, by_path) = (fixture.content(), FileRef::Path(at("/a/file")));
     let update = command::Update { user, file: by_path, content, precondition: None, lock: None };
-    let (_, kept) = stage.once(update);
-    assert!(kept <= KEPT_BYTES, "an update keeps {kept} bytes");
+    let (_, stored_bytes) = fixture.run_and_retry(update);
+    assert!(stored_bytes <= MAX_STORED_BYTES, "an update keeps {stored_bytes} bytes");
     let mac_hash = Sha256([5; 32]);
-    let (_, kept) = stage.once(command::Lock { user, file: file.clone(), lock: NewLock::plain(60_000, mac_hash) });
-    assert!(kept <= KEPT_BYTES, "a lock keeps {kept} bytes");
+    let (_, stored_bytes) =
+        fixture.run_and_retry(command::Lock { user, file: file.clone(), lock: NewLock::plain(60_000, mac_hash) });
+    assert!(stored_bytes <= MAX_STORED_BYTES, "a lock keeps {stored_bytes} bytes");
     let lock = Some(LockProof { fence: Fence(1), mac_hash });
-    let (content, by_path) = (stage.content(), FileRef::Path(at("/a/file")));
-    let (_, kept) = stage.once(command::Update { user, file: by_path, content, precondition: None, lock });
-    assert!(kept <= KEPT_BYTES, "an update with a lock keeps {kept} bytes");
-    let content = stage.content();
+    let (content, by_path) = (fixture.content(), FileRef::Path(at("/a/file")));
+    let (_, stored_bytes) =
+        fixture.run_and_retry(command::Update { user, file: by_path, content, precondition: None, lock });
+    assert!(stored_bytes <= MAX_STORED_BYTES, "an update with a lock keeps {stored_bytes} bytes");
+    let content = fixture.content();
     let by_id = command::Update { user, file: file.clone(), content, precondition, lock };
-    assert_eq!(id_of(&stage.once(by_id).0), id_of(&made));
+    assert_eq!(id_of(&fixture.run_and_retry(by_id).0), id_of(&created));
     let moved = command::Move { lock, ..command::Move::new(user, FileRef::Path(at("/a/file")), at("/b/file")) };
-    assert_eq!(id_of(&stage.once(moved).0), id_of(&made));
+    assert_eq!(id_of(&fixture.run_and_retry(moved).0), id_of(&created));
     let delete = command::Delete {
         user,
         file,
@@ -171,35 +181,35 @@ fn a_repeat_hears_the_first_answer_whatever_has_become_of_the_file() {
         permanently: false,
         break_locks: false,
     };
-    assert_eq!(stage.once(delete).0, Ok(Outcome::Done));
-    let content = stage.content();
-    let (other, _) = stage.once(command::Write::new(user, at("/a/file"), content));
-    assert_ne!(id_of(&other), id_of(&made));
-    stage.repeat();
+    assert_eq!(fixture.run_and_retry(delete).0, Ok(Outcome::Done));
+    let content = fixture.content();
+    let (other, _) = fixture.run_and_retry(command::Write::new(user, at("/a/file"), content));
+    assert_ne!(id_of(&other), id_of(&created));
+    fixture.retry_all();
 }
 
 #[test]
-fn a_write_into_the_tree_of_another_is_told_again_in_that_tree() {
-    let mut stage = Stage::new();
+fn retried_write_into_a_shared_tree_reports_that_tree() {
+    let mut fixture = Fixture::new();
     let bob = UserId(2);
     let root = FileRef::Path(PathRef { owner: None, path: FilePath::default() });
     let permission = crate::Permission::Write;
-    stage.run(command::Share { user: bob, file: root.clone(), with: "ada".to_owned(), permission });
+    fixture.run(command::Share { user: bob, file: root.clone(), with: "ada".to_owned(), permission });
     let at = PathRef { owner: Some("bob".to_owned()), ..at("/file") };
-    let content = stage.content();
-    let (made, kept) = stage.once(command::Write::new(ADA, at, content));
-    assert!(kept <= KEPT_BYTES, "{kept}");
-    stage.run(command::Unshare { user: bob, file: root, with: "ada".to_owned() });
-    stage.repeat();
+    let content = fixture.content();
+    let (created, stored_bytes) = fixture.run_and_retry(command::Write::new(ADA, at, content));
+    assert!(stored_bytes <= MAX_STORED_BYTES, "{stored_bytes}");
+    fixture.run(command::Unshare { user: bob, file: root, with: "ada".to_owned() });
+    fixture.retry_all();
     let delete = command::Delete {
         user: bob,
-        file: FileRef::Id(id_of(&made)),
+        file: FileRef::Id(id_of(&created)),
         recursive: false,
         precondition: None,
         lock: None,
         permanently: false,
         break_locks: false,
     };
-    stage.run(delete);
-    stage.repeat();
+    fixture.run(delete);
+    fixture.retry_all();
 }

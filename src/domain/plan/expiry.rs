@@ -3,16 +3,16 @@
 //! This is separate from the rest of the plan because clients wait for locks to expire. A lock ends within a second of
 //! its deadline, regardless of repairs and other due expiries. `Expire` handles locks first.
 
-use crate::command::{Expire, MAX_ENDINGS};
-use crate::tables::{self, Class};
+use crate::command::{Expire, MAX_EXPIRIES};
+use crate::tables::{self, ExpiryClass};
 use crate::{ClusterTime, Fault, ReadStore};
 
 /// Items per command when there is no backlog: half of the maximum, and roughly a few milliseconds of CPU time.
-const BATCH: u32 = MAX_ENDINGS / 2;
+const BATCH: u32 = MAX_EXPIRIES / 2;
 
 /// The leader's next expiry work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Expiries {
+pub struct ExpiryPlan {
     /// The command for the first batch of due items. With a backlog it has the maximum size, and more may follow.
     pub due: Option<Expire>,
     /// The next lock expiry that is not due yet. A lock that is acquired later lasts at least a second.
@@ -21,27 +21,27 @@ pub struct Expiries {
 
 /// # Errors
 /// When the storage fails.
-pub fn endings(store: &dyn ReadStore, now: ClusterTime) -> Result<Expiries, Fault> {
-    let (mut due, few) = (0, BATCH as usize);
-    for class in Class::ALL {
-        due += tables::due_expiries(store, class, now, few + 1 - due)?.len();
-        if due > few {
+pub fn plan_expiry(store: &dyn ReadStore, now: ClusterTime) -> Result<ExpiryPlan, Fault> {
+    let (mut due, batch) = (0, BATCH as usize);
+    for class in ExpiryClass::ALL {
+        due += tables::due_expiries(store, class, now, batch + 1 - due)?.len();
+        if due > batch {
             break;
         }
     }
-    let limit = if due > few { MAX_ENDINGS } else { BATCH };
-    let next_lock = tables::next_expiry(store, Class::Locks)?.filter(|at| *at > now);
-    Ok(Expiries { due: (due > 0).then_some(Expire { limit }), next_lock })
+    let limit = if due > batch { MAX_EXPIRIES } else { BATCH };
+    let next_lock = tables::next_expiry(store, ExpiryClass::Locks)?.filter(|at| *at > now);
+    Ok(ExpiryPlan { due: (due > 0).then_some(Expire { limit }), next_lock })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rows::{Done, Hold, Kept, Lock};
-    use crate::tables::Ending;
+    use crate::rows::{GarbageHold, IdempotencyRecord, Lock, StoredResult};
+    use crate::tables::ExpiryTarget;
     use crate::{
-        ClusterId, Command, Fence, FileId, HoldId, LockSeed, MemoryStore, Outcome, Overlay, Proposal, Sha256, Stamped,
-        UserId, WallTime, apply, command,
+        ClusterId, Command, Fence, FileId, HoldId, LockSeed, MemoryStore, Outcome, Proposal, Sha256, StampedProposal,
+        StoreOverlay, UserId, WallTime, apply, command,
     };
 
     const LOCKED: FileId = FileId(7);
@@ -75,17 +75,21 @@ mod tests {
         for number in 0..operations {
             let expires_at = ClusterTime(1 + number * (LOCK_ENDS.0 - 1) / operations);
             let (user, id) = (UserId(1), format!("{number:x}"));
-            let done = Done { fingerprint: Sha256([0; 32]), expires_at, kept: Kept::Whole(Ok(Outcome::Done)) };
+            let done = IdempotencyRecord {
+                fingerprint: Sha256([0; 32]),
+                expires_at,
+                kept: StoredResult::Whole(Ok(Outcome::Done)),
+            };
             tables::put_operation(&mut store, user, &id, &done).expect("no fault in memory");
-            tables::put_expiry(&mut store, expires_at, &Ending::Operation(user, id)).expect("no fault in memory");
+            tables::put_expiry(&mut store, expires_at, &ExpiryTarget::Operation(user, id)).expect("no fault in memory");
         }
         store
     }
 
     /// Applies a command, and also returns the number of rows that it touched.
     fn run(store: &mut MemoryStore, now: ClusterTime, command: Command) -> (Outcome, usize) {
-        let stamped = Stamped { at: now, wall: WallTime(0), proposal: Proposal::new(command) };
-        let mut overlay = Overlay::new(store);
+        let stamped = StampedProposal { at: now, wall: WallTime(0), proposal: Proposal::new(command) };
+        let mut overlay = StoreOverlay::new(store);
         let outcome = apply(&mut overlay, 1, &stamped).expect("no fault in memory").expect("it is never refused");
         let touched = overlay.len();
         for (table, key, value) in overlay.into_changes() {
@@ -103,33 +107,33 @@ mod tests {
         tables::lock(store, LOCKED, Fence(1)).expect("no fault in memory").is_some()
     }
 
-    fn look(store: &MemoryStore, now: ClusterTime) -> Expiries {
-        endings(store, now).expect("no fault in memory")
+    fn plan_at(store: &MemoryStore, now: ClusterTime) -> ExpiryPlan {
+        plan_expiry(store, now).expect("no fault in memory")
     }
 
     /// The leader's expiry job relies on the first command after a lock's deadline ending that lock.
     #[test]
-    fn a_lock_ends_with_the_first_command_after_its_time_whatever_else_is_due() {
+    fn lock_expires_first_despite_backlog() {
         let mut store = store(1_000_000);
         let early = ClusterTime(LOCK_ENDS.0 - 1);
-        let found = look(&store, early);
-        assert_eq!(found, Expiries { due: Some(Expire { limit: MAX_ENDINGS }), next_lock: Some(LOCK_ENDS) });
+        let found = plan_at(&store, early);
+        assert_eq!(found, ExpiryPlan { due: Some(Expire { limit: MAX_EXPIRIES }), next_lock: Some(LOCK_ENDS) });
         run(&mut store, early, found.due.expect("much is due").into());
         assert!(is_locked(&store), "not before its time");
 
-        let found = look(&store, LOCK_ENDS);
+        let found = plan_at(&store, LOCK_ENDS);
         assert_eq!(found.next_lock, None);
         let (outcome, touched) = run(&mut store, LOCK_ENDS, found.due.expect("much is due").into());
         assert!(!is_locked(&store), "it ends first, though a million operations ran out before it");
-        assert_eq!(outcome, Outcome::Progress { rows: MAX_ENDINGS - 1, more: true });
+        assert_eq!(outcome, Outcome::Progress { rows: MAX_EXPIRIES - 1, more: true });
         assert!(touched <= MAX_ROWS, "{touched}");
     }
 
     #[test]
-    fn batches_follow_the_backlog_and_leave_nothing() {
+    fn batches_scale_with_backlog_and_drain_it() {
         let mut store = store(3_000);
         let (mut limits, mut ended) = (Vec::new(), 0);
-        while let Some(expire) = look(&store, LOCK_ENDS).due {
+        while let Some(expire) = plan_at(&store, LOCK_ENDS).due {
             limits.push(expire.limit);
             let (Outcome::Progress { rows, .. }, touched) = run(&mut store, LOCK_ENDS, expire.into()) else {
                 panic!("no progress")
@@ -138,18 +142,18 @@ mod tests {
             ended += rows;
         }
         assert_eq!((ended, limits), (3_001, vec![500, 500, 500, 500, 500, 500, 250]));
-        assert_eq!(look(&store, ClusterTime(u64::MAX)), Expiries::default());
+        assert_eq!(plan_at(&store, ClusterTime(u64::MAX)), ExpiryPlan::default());
     }
 
     /// Advancing the cursor of one class must not skip items of another.
     #[test]
-    fn what_ends_earlier_in_another_class_is_still_found() {
+    fn expiry_classes_have_independent_cursors() {
         let mut store = store(0);
         run(&mut store, LOCK_ENDS, Expire { limit: 1 }.into());
-        let hold = Hold { since: LOCK_ENDS, expires_at: ClusterTime(LOCK_ENDS.0 + 1) };
+        let hold = GarbageHold { since: LOCK_ENDS, expires_at: ClusterTime(LOCK_ENDS.0 + 1) };
         tables::put_hold(&mut store, HoldId(1), &hold).expect("no fault in memory");
-        assert_eq!(look(&store, LOCK_ENDS), Expiries::default());
-        assert!(look(&store, hold.expires_at).due.is_some());
+        assert_eq!(plan_at(&store, LOCK_ENDS), ExpiryPlan::default());
+        assert!(plan_at(&store, hold.expires_at).due.is_some());
         run(&mut store, hold.expires_at, Expire { limit: 1 }.into());
         assert_eq!(tables::hold(&store, HoldId(1)), Ok(None));
     }

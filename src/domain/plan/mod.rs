@@ -1,5 +1,5 @@
-//! The planner: derives the leader's next tasks from the state. It only reads. Each task ends in a command, which `apply`
-//! validates against the state at that time.
+//! The planner: derives the leader's next tasks from the state. It only reads. Each task ends in a command, which
+//! `apply` validates against the state at that time.
 //!
 //! Pending work is derived, not queued. A server's counters show how many extents reference it while it is down,
 //! draining or in a new epoch, and a scan of its `placements` finds them. So the failure of a server with a million
@@ -25,12 +25,12 @@ mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use balance::unable;
-pub use cluster_view::{Absence, ClusterView, GracePeriods};
-pub use expiry::{Expiries, endings};
-pub use repair::{ExtentRepair, mend};
+pub use balance::ineligibility_reasons;
+pub use cluster_view::{AbsencePhase, ClusterView, GracePeriods};
+pub use expiry::{ExpiryPlan, plan_expiry};
+pub use repair::{ExtentRepair, repair_plan};
 
-use super::placement::LevelBy;
+use super::placement::BalanceMetric;
 use super::query;
 use super::rows::{Extent, Server, ServerState, Sweep, SweepKind};
 use super::simulation::tuned_count;
@@ -38,17 +38,17 @@ use super::tables::{self, keys};
 use super::terms::MAX_COPIES_LISTED;
 use super::{BlobId, ClusterTime, Command, CopyAt, ExtentAt, Fault, ReadStore, ServerId, command};
 use garbage::GarbagePosition;
-use repair::needs;
+use repair::assess_extent;
 use ringmaster_types::simulation::tuned;
 
 /// Rows per `Reap`: about forty files with two copies. Reads wait while it is applied: at 1,000 rows, their
 /// 99th-percentile latency was seven times that of an idle cluster. At half of this value, the log's overhead
 /// dominates.
-const BATCH_ROWS: u32 = 300;
+const REAP_ROWS: u32 = 300;
 /// Rows per `HandOver`, a rough estimate. It is larger because removals are rare and a user waits for them.
-const HANDED_OVER: u32 = 800;
+const HANDOVER_ROWS: u32 = 800;
 /// Pages that a sweep reads per call, since most extents need no work.
-const WALK_PAGES: usize = 16;
+const SWEEP_PAGES: usize = 16;
 
 /// Maximum rows read per source and call. The resulting work fits into one command.
 fn page_rows() -> usize {
@@ -57,7 +57,7 @@ fn page_rows() -> usize {
 
 /// Inputs of the planner that only the leader knows and no table stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Observed {
+pub struct LeaderObservations {
     /// Cluster time as measured by the leader's own monotonic clock.
     pub now: ClusterTime,
     /// Servers that do not respond to the leader. They are never chosen as targets.
@@ -65,7 +65,7 @@ pub struct Observed {
     /// How long to wait for a server that is down.
     pub patience: GracePeriods,
     /// The measure by which servers are balanced.
-    pub level_by: LevelBy,
+    pub level_by: BalanceMetric,
     /// See [`BalanceMetric::weight`].
     pub usable: BTreeMap<ServerId, u64>,
     /// Servers that need free space. Their garbage from before `unread_before` is erased at once.
@@ -87,7 +87,7 @@ pub struct Observed {
 pub struct RoundPosition {
     repairs: ScanPosition<Vec<u8>>,
     /// The pass over extents with at most one copy is complete.
-    past_lone: bool,
+    urgent_pass_done: bool,
     servers: BTreeMap<ServerId, ScanPosition<BlobId>>,
     garbage: GarbagePosition,
 }
@@ -103,11 +103,11 @@ impl RoundPosition {
     /// Restarts the scan of the repair list within this round if it has finished, and returns whether it had. An
     /// unfinished scan continues, and may miss repairs that were queued meanwhile.
     pub fn list_again(&mut self) -> bool {
-        let is_through = self.repairs == ScanPosition::End;
-        if is_through {
+        let is_finished = self.repairs == ScanPosition::End;
+        if is_finished {
             self.repairs = ScanPosition::Start;
         }
-        is_through
+        is_finished
     }
 }
 
@@ -130,7 +130,7 @@ impl<K> ScanPosition<K> {
     }
 
     /// The position after a page of at most `limit` rows that ended with `last`.
-    fn passed(count: usize, limit: usize, last: Option<K>) -> Self {
+    fn after_page(count: usize, limit: usize, last: Option<K>) -> Self {
         match last {
             Some(last) if count == limit => Self::After(last),
             _ => Self::End,
@@ -140,7 +140,7 @@ impl<K> ScanPosition<K> {
 
 /// An extent whose copies must be repaired, moved or reduced.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OwedExtent {
+pub struct PendingExtent {
     pub at: ExtentAt,
     /// The number of its valid copies.
     pub counted: usize,
@@ -152,7 +152,7 @@ pub struct OwedExtent {
 
 /// One batch of a sweep over all extents.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Window {
+pub struct SweepWindow {
     pub kind: SweepKind,
     pub since: ClusterTime,
     pub through: Option<ExtentAt>,
@@ -160,7 +160,7 @@ pub struct Window {
     pub done: bool,
     /// Whether some extent in the window cannot get the copies that it should have.
     pub short: bool,
-    pub extents: Vec<OwedExtent>,
+    pub extents: Vec<PendingExtent>,
     /// Extents that cannot be repaired now although there are enough servers, or that are queued but need no repair.
     /// `AdvanceSweep` corrects their entries in the repair list.
     pub owed: Vec<ExtentAt>,
@@ -169,20 +169,20 @@ pub struct Window {
 /// One piece of work, safe to do twice.
 #[allow(clippy::large_enum_variant, reason = "a plan has a few hundred of them at most")]
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Task {
+pub enum MaintenanceTask {
     /// Propose this command.
     Propose(Command),
-    Mend(OwedExtent),
+    Mend(PendingExtent),
     /// Repair the window's extents, and then propose `AdvanceSweep`.
-    Walk(Window),
+    Walk(SweepWindow),
     /// Erase these copies, which are on one server, and then propose `Deleted`.
     Erase(Vec<CopyAt>),
 }
 
 /// The tasks that are due, most urgent first, and the round's new position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
-    pub tasks: Vec<Task>,
+pub struct MaintenancePlan {
+    pub tasks: Vec<MaintenanceTask>,
     pub round: RoundPosition,
     /// The round has more to scan.
     pub more: bool,
@@ -190,26 +190,26 @@ pub struct Plan {
 
 /// # Errors
 /// When the storage fails.
-pub fn plan(store: &dyn ReadStore, observed: &Observed) -> Result<Plan, Fault> {
-    let mut planner = Planner {
+pub fn plan(store: &dyn ReadStore, observed: &LeaderObservations) -> Result<MaintenancePlan, Fault> {
+    let mut planner = MaintenancePlanner {
         store,
         observed,
-        scene: ClusterView::read(store, |_| observed.suspect.clone())?
+        view: ClusterView::read(store, |_| observed.suspect.clone())?
             .waiting(observed.patience, observed.now)
-            .levelled(observed.level_by, observed.usable.clone()),
-        room: observed.room,
+            .balanced_by(observed.level_by, observed.usable.clone()),
+        capacity: observed.room,
         planned: BTreeSet::new(),
-        plan: Plan { round: observed.round.clone(), ..Plan::default() },
+        plan: MaintenancePlan { round: observed.round.clone(), ..MaintenancePlan::default() },
     };
     planner.housekeeping()?;
     planner.repairs()?;
-    planner.unsound_servers()?;
-    planner.walks()?;
+    planner.degraded_servers()?;
+    planner.sweeps()?;
     planner.garbage()?;
     let RoundPosition { repairs, servers, garbage, .. } = &planner.plan.round;
     let open = *repairs != ScanPosition::End
         || garbage.is_open(&observed.erasing)
-        || servers.values().any(|mark| *mark != ScanPosition::End);
+        || servers.values().any(|position| *position != ScanPosition::End);
     planner.plan.more = open;
     Ok(planner.plan)
 }
@@ -219,38 +219,42 @@ pub fn plan(store: &dyn ReadStore, observed: &Observed) -> Result<Plan, Fault> {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn hindrance(store: &dyn ReadStore, refusals: &BTreeMap<ServerId, String>) -> Result<Option<String>, Fault> {
-    Ok(balance::hindrance(&ClusterView::read(store, |_| BTreeSet::new())?, refusals))
+pub fn blocked_reason(store: &dyn ReadStore, refusals: &BTreeMap<ServerId, String>) -> Result<Option<String>, Fault> {
+    Ok(balance::blocked_reason(&ClusterView::read(store, |_| BTreeSet::new())?, refusals))
 }
 
-struct Planner<'a> {
+struct MaintenancePlanner<'a> {
     store: &'a dyn ReadStore,
-    observed: &'a Observed,
-    scene: ClusterView,
-    room: usize,
+    observed: &'a LeaderObservations,
+    view: ClusterView,
+    capacity: usize,
     /// The extents that this call has already planned.
     planned: BTreeSet<ExtentAt>,
-    plan: Plan,
+    plan: MaintenancePlan,
 }
 
-impl Planner<'_> {
+impl MaintenancePlanner<'_> {
     fn housekeeping(&mut self) -> Result<(), Fault> {
-        let pressed = !self.observed.pressed.is_empty();
-        let unread_before = if pressed { self.observed.unread_before } else { ClusterTime(0) };
+        let needs_space = !self.observed.pressed.is_empty();
+        let unread_before = if needs_space { self.observed.unread_before } else { ClusterTime(0) };
         let pending = query::trash_pending(self.store, self.observed.now, unread_before)?;
         if pending && !query::is_restoring(self.store)? {
-            let limit = u32::try_from(tuned("reaper batch", BATCH_ROWS.into(), 1..=60)).unwrap_or(BATCH_ROWS);
-            self.plan.tasks.push(Task::Propose(Command::Reap(command::Reap { limit, unread_before })));
+            let limit = u32::try_from(tuned("reaper batch", REAP_ROWS.into(), 1..=60)).unwrap_or(REAP_ROWS);
+            self.plan.tasks.push(MaintenanceTask::Propose(Command::Reap(command::Reap { limit, unread_before })));
         }
         if !tables::removals(self.store)?.is_empty() {
-            self.plan.tasks.push(Task::Propose(Command::HandOver(command::HandOver { limit: HANDED_OVER })));
+            self.plan
+                .tasks
+                .push(MaintenanceTask::Propose(Command::HandOver(command::HandOver { limit: HANDOVER_ROWS })));
         }
-        for server in self.scene.servers.values().filter(|server| server.recount.is_some()) {
+        for server in self.view.servers.values().filter(|server| server.recount.is_some()) {
             let server_id = server.server_id;
-            self.plan.tasks.push(Task::Propose(Command::Recount(command::Recount { server_id })));
+            self.plan.tasks.push(MaintenanceTask::Propose(Command::Recount(command::Recount { server_id })));
         }
         if self.balance_is_due()? {
-            self.plan.tasks.push(Task::Propose(Command::StartSweep(command::StartSweep { kind: SweepKind::Balance })));
+            self.plan
+                .tasks
+                .push(MaintenanceTask::Propose(Command::StartSweep(command::StartSweep { kind: SweepKind::Balance })));
         }
         Ok(())
     }
@@ -259,7 +263,7 @@ impl Planner<'_> {
     fn repairs(&mut self) -> Result<(), Fault> {
         let Some(after) = self.plan.round.repairs.after() else { return Ok(()) };
         let from = after.map(|key| keys::after(key)).unwrap_or_default();
-        let limit = page_rows().min(self.room);
+        let limit = page_rows().min(self.capacity);
         if limit == 0 {
             return Ok(());
         }
@@ -268,30 +272,30 @@ impl Planner<'_> {
             self.consider(*at)?;
         }
         self.plan.round.repairs =
-            ScanPosition::passed(rows.len(), limit, rows.into_iter().next_back().map(|(key, ..)| key));
+            ScanPosition::after_page(rows.len(), limit, rows.into_iter().next_back().map(|(key, ..)| key));
         Ok(())
     }
 
     /// Plans the extents on servers that are down, draining or in a new epoch. Servers within their grace period are
     /// skipped; if another copy is lost meanwhile, the extent is found through that copy's server.
-    fn unsound_servers(&mut self) -> Result<(), Fault> {
-        let unsound = self.scene.servers.values().filter(|server| server.is_unsound());
-        let unsound: Vec<ServerId> =
-            unsound.map(|server| server.server_id).filter(|id| !self.scene.waits_for(*id)).collect();
-        self.plan.round.servers.retain(|id, _| unsound.contains(id));
+    fn degraded_servers(&mut self) -> Result<(), Fault> {
+        let degraded = self.view.servers.values().filter(|server| server.is_unsound());
+        let degraded: Vec<ServerId> =
+            degraded.map(|server| server.server_id).filter(|id| !self.view.waits_for(*id)).collect();
+        self.plan.round.servers.retain(|id, _| degraded.contains(id));
         // Copies on draining servers are still valid, so moving them must not crowd out endangered extents.
-        let moved = unsound.iter().filter(|id| self.scene.servers[id].state == ServerState::Draining).count();
-        let lone_first = self.scene.copies > 2 || (1..unsound.len()).contains(&moved);
-        let lone_alone = lone_first && !self.plan.round.past_lone;
+        let draining = degraded.iter().filter(|id| self.view.servers[id].state == ServerState::Draining).count();
+        let urgent_first = self.view.copies > 2 || (1..degraded.len()).contains(&draining);
+        let urgent_only = urgent_first && !self.plan.round.urgent_pass_done;
         let passed = |id: &&ServerId| self.plan.round.servers.get(id) == Some(&ScanPosition::End);
-        let mut left = unsound.len() - unsound.iter().filter(passed).count();
+        let mut left = degraded.len() - degraded.iter().filter(passed).count();
         let mut found = Vec::new();
-        for id in &unsound {
-            let mark = self.plan.round.servers.entry(*id).or_default();
-            let Some(after) = mark.after() else { continue };
+        for id in &degraded {
+            let position = self.plan.round.servers.entry(*id).or_default();
+            let Some(after) = position.after() else { continue };
             let after = after.copied();
             // Each server gets a share, so that a server with a million files does not starve the others.
-            let limit = (self.room / left).max(1).min(self.room).min(page_rows());
+            let limit = (self.capacity / left).max(1).min(self.capacity).min(page_rows());
             left -= 1;
             if limit == 0 {
                 continue;
@@ -303,59 +307,64 @@ impl Planner<'_> {
                     continue;
                 }
                 let Some(extent) = tables::live_extent(self.store, at)? else { continue };
-                if lone_alone && self.scene.counted(&extent) > 1 {
+                if urgent_only && self.view.valid_copies(&extent) > 1 {
                     continue;
                 }
-                if let Some(mend) = needs(self.store, &self.scene, at, &extent, None)? {
-                    found.push(OwedExtent { at, counted: mend.counted, size: extent.size, goal: None });
+                if let Some(repair) = assess_extent(self.store, &self.view, at, &extent, None)? {
+                    found.push(PendingExtent { at, counted: repair.counted, size: extent.size, goal: None });
                     self.planned.insert(at);
-                    self.room -= 1;
+                    self.capacity -= 1;
                 }
             }
             let last = rows.last().map(|(blob, _)| *blob);
-            self.plan.round.servers.insert(*id, ScanPosition::passed(rows.len(), limit, last));
+            self.plan.round.servers.insert(*id, ScanPosition::after_page(rows.len(), limit, last));
         }
-        found.sort_by_key(|owed| (owed.counted, owed.size));
-        self.plan.tasks.extend(found.into_iter().map(Task::Mend));
-        if lone_alone && self.plan.round.servers.values().all(|mark| *mark == ScanPosition::End) {
-            self.plan.round.past_lone = true;
-            self.plan.round.servers.values_mut().for_each(|mark| *mark = ScanPosition::Start);
+        found.sort_by_key(|pending| (pending.counted, pending.size));
+        self.plan.tasks.extend(found.into_iter().map(MaintenanceTask::Mend));
+        if urgent_only && self.plan.round.servers.values().all(|position| *position == ScanPosition::End) {
+            self.plan.round.urgent_pass_done = true;
+            self.plan.round.servers.values_mut().for_each(|position| *position = ScanPosition::Start);
         }
         Ok(())
     }
 
     fn consider(&mut self, at: ExtentAt) -> Result<(), Fault> {
         let Some(extent) = tables::live_extent(self.store, at)? else { return Ok(()) };
-        if let Some(mend) = needs(self.store, &self.scene, at, &extent, None)? {
-            self.plan.tasks.push(Task::Mend(OwedExtent { at, counted: mend.counted, size: extent.size, goal: None }));
+        if let Some(repair) = assess_extent(self.store, &self.view, at, &extent, None)? {
+            self.plan.tasks.push(MaintenanceTask::Mend(PendingExtent {
+                at,
+                counted: repair.counted,
+                size: extent.size,
+                goal: None,
+            }));
             self.planned.insert(at);
-            self.room -= 1;
+            self.capacity -= 1;
         }
         Ok(())
     }
 
-    fn walks(&mut self) -> Result<(), Fault> {
+    fn sweeps(&mut self) -> Result<(), Fault> {
         for kind in SweepKind::ALL {
             let running = tables::sweep(self.store, kind)?.filter(|sweep| !sweep.resting);
             let Some(sweep) = running else { continue };
             // Files are not moved for the sake of balance while others are in danger.
-            let waits = kind == SweepKind::Balance && self.scene.servers.values().any(Server::is_unsound);
-            if !waits && self.room > 0 && !self.observed.walking.contains(&kind) {
-                self.walk(kind, &sweep)?;
+            let waits = kind == SweepKind::Balance && self.view.servers.values().any(Server::is_unsound);
+            if !waits && self.capacity > 0 && !self.observed.walking.contains(&kind) {
+                self.plan_sweep(kind, &sweep)?;
             }
         }
         Ok(())
     }
 
-    fn walk(&mut self, kind: SweepKind, sweep: &Sweep) -> Result<(), Fault> {
+    fn plan_sweep(&mut self, kind: SweepKind, sweep: &Sweep) -> Result<(), Fault> {
         let (since, through) = (sweep.since, sweep.through);
-        let (extents, owed) = (Vec::new(), Vec::new());
-        let mut window = Window { kind, since, through, done: false, short: false, extents, owed };
-        let mut loads = balance::Loads::new(&self.scene);
-        for _ in 0..tuned_count("pages of a sweep", WALK_PAGES, 1..=4) {
+        let (extents, deferred) = (Vec::new(), Vec::new());
+        let mut window = SweepWindow { kind, since, through, done: false, short: false, extents, owed: deferred };
+        let mut loads = balance::ServerLoads::new(&self.view);
+        for _ in 0..tuned_count("pages of a sweep", SWEEP_PAGES, 1..=4) {
             // Every extent found may have to be queued for repair by one command.
             let found = window.extents.len() + window.owed.len();
-            let limit = (page_rows() - found).min(self.room - window.extents.len());
+            let limit = (page_rows() - found).min(self.capacity - window.extents.len());
             if window.done || limit == 0 {
                 break;
             }
@@ -363,48 +372,48 @@ impl Planner<'_> {
             window.done = done;
             window.through = extents.last().map(|(at, _)| *at).or(window.through);
             for (at, extent) in &extents {
-                self.pass(*at, extent, &mut window, &mut loads)?;
+                self.visit_extent(*at, extent, &mut window, &mut loads)?;
             }
         }
         if kind == SweepKind::Balance && window.done {
             // Another pass would not improve the balance.
             window.short |= loads.are_uneven(tables::policy(self.store)?.rebalance_percent);
         }
-        window.extents.sort_by_key(|owed| (owed.counted, owed.size));
-        self.room = self.room.saturating_sub(window.extents.len());
-        self.planned.extend(window.extents.iter().map(|owed| owed.at));
-        self.plan.tasks.push(Task::Walk(window));
+        window.extents.sort_by_key(|pending| (pending.counted, pending.size));
+        self.capacity = self.capacity.saturating_sub(window.extents.len());
+        self.planned.extend(window.extents.iter().map(|pending| pending.at));
+        self.plan.tasks.push(MaintenanceTask::Walk(window));
         Ok(())
     }
 
     /// Adds an extent to a sweep's window if it needs work.
-    fn pass(
+    fn visit_extent(
         &self,
         at: ExtentAt,
         extent: &Extent,
-        window: &mut Window,
-        loads: &mut balance::Loads,
+        window: &mut SweepWindow,
+        loads: &mut balance::ServerLoads,
     ) -> Result<(), Fault> {
         let copying = window.kind == SweepKind::Copies;
-        let goal = if copying { None } else { loads.goal(&self.scene, extent) };
+        let goal = if copying { None } else { loads.goal(&self.view, extent) };
         if !copying && goal.is_none() {
             return Ok(());
         }
-        match needs(self.store, &self.scene, at, extent, goal.as_deref())? {
-            Some(mend) => {
-                window.short |= copying && mend.falls_short();
-                window.extents.push(OwedExtent { at, counted: mend.counted, size: extent.size, goal });
+        match assess_extent(self.store, &self.view, at, extent, goal.as_deref())? {
+            Some(repair) => {
+                window.short |= copying && repair.lacks_targets();
+                window.extents.push(PendingExtent { at, counted: repair.counted, size: extent.size, goal });
             }
             None if extent.lost => {}
             None if !copying => window.short = true,
             None => {
-                let lacks = self.scene.fit(extent) < self.scene.copies;
+                let lacks = self.view.healthy_copies(extent) < self.view.copies;
                 // If some server could take a copy, the obstacle is temporary, and no server event will signal its end.
-                let passing = lacks && self.scene.has_place(extent);
+                let is_transient = lacks && self.view.has_eligible_target(extent);
                 window.short |= lacks;
                 // A surplus copy cannot be dropped while a holder is suspect.
-                let has_surplus = extent.replicas.len() > self.scene.copies;
-                if passing || has_surplus || extent.owed.is_some() || self.scene.model.could_spread(extent) {
+                let has_surplus = extent.replicas.len() > self.view.copies;
+                if is_transient || has_surplus || extent.owed.is_some() || self.view.model.could_spread(extent) {
                     window.owed.push(at);
                 }
             }
@@ -415,7 +424,7 @@ impl Planner<'_> {
     fn balance_is_due(&self) -> Result<bool, Fault> {
         let known = tables::sweep(self.store, SweepKind::Balance)?.is_some();
         let copying = tables::sweep(self.store, SweepKind::Copies)?.is_some_and(|sweep| !sweep.resting);
-        let calm = !known && !copying && !self.scene.servers.values().any(Server::is_unsound);
-        Ok(calm && balance::is_uneven(&self.scene, tables::policy(self.store)?.rebalance_percent))
+        let is_idle = !known && !copying && !self.view.servers.values().any(Server::is_unsound);
+        Ok(is_idle && balance::is_uneven(&self.view, tables::policy(self.store)?.rebalance_percent))
     }
 }

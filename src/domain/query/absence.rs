@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use super::Asked;
-use super::cursor::{Cursor, Paged};
-use super::maintenance::{AtRisk, Viewer, file_at};
+use super::QueryResult;
+use super::cursor::{CursorKind, PageCursor};
+use super::maintenance::{AtRiskFile, StatusViewer, file_at};
 use crate::redundancy::RedundancyModel;
 use crate::rows::Server;
-use crate::stop::{Stop, reject, settle};
+use crate::rule_error::{RuleError, reject, split_rejection};
 use crate::{BlobId, ReadStore, RejectionKind, ServerId, tables};
 
 /// Copies read per call, each with its extent.
 const PAGE: usize = 2_000;
 /// Maximum files listed per page.
-const NAMED: usize = 20;
+const MAX_LISTED_FILES: usize = 20;
 
 /// The predicted effect on one page of the servers' copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct AbsencePage {
     pub copies: u64,
     pub bytes: u64,
     /// Some of the files that would be unreadable.
-    pub files: Vec<AtRisk>,
+    pub files: Vec<AtRiskFile>,
     /// The cursor of the next page. The caller adds up the numbers of all pages.
     pub next: Option<String>,
 }
@@ -34,21 +34,25 @@ pub struct AbsencePage {
 ///
 /// # Errors
 /// When the storage fails. A server that is not known is refused.
-pub fn absence(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) -> Asked<AbsencePage> {
-    settle(look(store, away, cursor))
+pub fn absence(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) -> QueryResult<AbsencePage> {
+    split_rejection(absence_page(store, away, cursor))
 }
 
-fn look(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) -> Result<AbsencePage, Stop> {
-    let begin = Cursor::read(Paged::Absence, cursor)?;
+fn absence_page(
+    store: &dyn ReadStore,
+    away: &BTreeSet<ServerId>,
+    cursor: Option<&str>,
+) -> Result<AbsencePage, RuleError> {
+    let begin = PageCursor::read(CursorKind::Absence, cursor)?;
     let servers = tables::servers(store)?;
     let known = |id: ServerId| servers.binary_search_by_key(&id, |server| server.server_id).ok().map(|at| &servers[at]);
     if let Some(id) = away.iter().find(|id| known(**id).is_none()) {
         let detail = format!("there is no file server {id}: see `ringmaster ring status`");
         return Err(reject(RejectionKind::NotFound, detail));
     }
-    let able = |server: &&Server| server.is_eligible() && !away.contains(&server.server_id);
-    let able = servers.iter().filter(able).count();
-    let wanted = usize::try_from(tables::policy(store)?.copies).unwrap_or(usize::MAX).min(able);
+    let eligible = |server: &&Server| server.is_eligible() && !away.contains(&server.server_id);
+    let eligible = servers.iter().filter(eligible).count();
+    let wanted = usize::try_from(tables::policy(store)?.copies).unwrap_or(usize::MAX).min(eligible);
 
     let model = RedundancyModel::read(store)?;
     // Extents on servers that are down already are unreadable too, whichever servers were named.
@@ -70,8 +74,8 @@ fn look(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) 
             if !margin.is_readable() {
                 page.unreadable += 1;
                 page.unreadable_bytes = page.unreadable_bytes.saturating_add(extent.size);
-                if page.files.len() < NAMED
-                    && let Some(file) = file_at(store, Viewer::Admin, placement.at, 0)?
+                if page.files.len() < MAX_LISTED_FILES
+                    && let Some(file) = file_at(store, StatusViewer::Admin, placement.at, 0)?
                     && !page.files.contains(&file)
                 {
                     page.files.push(file);
@@ -88,7 +92,7 @@ fn look(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) 
         left -= rows.len();
         if left == 0 {
             let last = rows.last().map(|(blob, _)| blob.to_string());
-            page.next = Some(Cursor::new(Paged::Absence, id.0, last.into_iter().collect()).write());
+            page.next = Some(PageCursor::new(CursorKind::Absence, id.0, last.into_iter().collect()).write());
             break;
         }
     }

@@ -1,12 +1,12 @@
 //! Accounts, sessions and idempotency records.
 
-use super::cursor::{Cursor, Paged};
-use super::{Asked, MAX_PAGE, Session, UsageStat};
+use super::cursor::{CursorKind, PageCursor};
+use super::{LoginSession, MAX_PAGE, QueryResult, UsageStat};
 use crate::record::Record;
-use crate::rows::{Done, Identity, Invite, Token, User};
-use crate::stop::{Stop, settle};
+use crate::rows::{IdempotencyRecord, Invite, OidcIdentity, SessionRow, User};
+use crate::rule_error::{RuleError, split_rejection};
 use crate::tables::keys;
-use crate::terms::{Admission, Policy};
+use crate::terms::{Policy, SignupAdmission};
 use crate::{
     ClusterTime, Command, CommandResult, Fault, ReadStore, Sha256, Table, UserId, WallTime, idempotency, rules, tables,
 };
@@ -39,12 +39,16 @@ pub struct UserPage {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn session(store: &dyn ReadStore, token_hash: &Sha256, floor: ClusterTime) -> Result<Option<Session>, Fault> {
+pub fn session(
+    store: &dyn ReadStore,
+    token_hash: &Sha256,
+    local_now: ClusterTime,
+) -> Result<Option<LoginSession>, Fault> {
     let Some(token) = tables::token(store, token_hash)? else { return Ok(None) };
-    if token.expires_at <= floor.max(tables::cluster_time(store)?) {
+    if token.expires_at <= local_now.max(tables::cluster_time(store)?) {
         return Ok(None);
     }
-    Ok(tables::user(store, token.user)?.filter(|user| !user.disabled).map(|user| Session {
+    Ok(tables::user(store, token.user)?.filter(|user| !user.disabled).map(|user| LoginSession {
         user: user.user_id,
         username: user.username,
         admin: user.admin,
@@ -52,13 +56,13 @@ pub fn session(store: &dyn ReadStore, token_hash: &Sha256, floor: ClusterTime) -
         expires_at: token.expires_at,
         wall_expires_at: token.wall_expires_at,
         seen_at: token.seen_at,
-        mark: mark_of(token_hash),
+        mark: session_id(token_hash),
         token_hash: *token_hash,
     }))
 }
 
 /// The prefix of a token's hash that identifies its session in listings and between nodes.
-fn mark_of(token_hash: &Sha256) -> [u8; 16] {
+fn session_id(token_hash: &Sha256) -> [u8; 16] {
     std::array::from_fn(|at| token_hash.0[at])
 }
 
@@ -66,14 +70,14 @@ fn mark_of(token_hash: &Sha256) -> [u8; 16] {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn session_called(
+pub fn session_by_id(
     store: &dyn ReadStore,
     user: UserId,
-    mark: &[u8; 16],
-    floor: ClusterTime,
+    id: &[u8; 16],
+    local_now: ClusterTime,
 ) -> Result<Option<Sha256>, Fault> {
-    for hash in tables::sessions_of(store, user, mark, 1)? {
-        if session(store, &hash, floor)?.is_some() {
+    for hash in tables::sessions_of(store, user, id, 1)? {
+        if session(store, &hash, local_now)?.is_some() {
             return Ok(Some(hash));
         }
     }
@@ -84,19 +88,19 @@ pub fn session_called(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionStat {
     pub mark: [u8; 16],
-    pub token: Token,
+    pub token: SessionRow,
 }
 
 /// A user's valid sessions, most recently used first.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn sessions(store: &dyn ReadStore, user: UserId, floor: ClusterTime) -> Result<Vec<SessionStat>, Fault> {
-    let now = floor.max(tables::cluster_time(store)?);
+pub fn sessions(store: &dyn ReadStore, user: UserId, local_now: ClusterTime) -> Result<Vec<SessionStat>, Fault> {
+    let now = local_now.max(tables::cluster_time(store)?);
     let mut found = Vec::new();
     for hash in tables::sessions_of(store, user, &[], MAX_PAGE)? {
         if let Some(token) = tables::token(store, &hash)?.filter(|token| token.expires_at > now) {
-            found.push(SessionStat { mark: mark_of(&hash), token });
+            found.push(SessionStat { mark: session_id(&hash), token });
         }
     }
     found.sort_by_key(|session| std::cmp::Reverse((session.token.seen_at, session.token.wall_created_at.0)));
@@ -107,13 +111,13 @@ pub fn sessions(store: &dyn ReadStore, user: UserId, floor: ClusterTime) -> Resu
 ///
 /// # Errors
 /// When the storage fails.
-pub fn may_sign_up(store: &dyn ReadStore, by: &Admission, floor: ClusterTime) -> Asked<()> {
-    let now = floor.max(tables::cluster_time(store)?);
+pub fn may_sign_up(store: &dyn ReadStore, by: &SignupAdmission, local_now: ClusterTime) -> QueryResult<()> {
+    let now = local_now.max(tables::cluster_time(store)?);
     let admitted = rules::admit(store, &tables::policy(store)?, by).and_then(|()| match by {
-        Admission::Invite(hash) => rules::standing_invite(store, hash, now).map(drop),
-        Admission::Setup | Admission::Open => Ok(()),
+        SignupAdmission::Invite(hash) => rules::valid_invite(store, hash, now).map(drop),
+        SignupAdmission::Setup | SignupAdmission::Open => Ok(()),
     });
-    settle(admitted)
+    split_rejection(admitted)
 }
 
 /// The pending invitations with their creators' names, earliest expiry first.
@@ -149,8 +153,8 @@ pub fn user_by_id(store: &dyn ReadStore, user: UserId) -> Result<Option<User>, F
 ///
 /// # Errors
 /// When the storage fails.
-pub fn user_by_identity(store: &dyn ReadStore, identity: &Identity) -> Result<Option<User>, Fault> {
-    match tables::identified(store, identity)? {
+pub fn user_by_identity(store: &dyn ReadStore, identity: &OidcIdentity) -> Result<Option<User>, Fault> {
+    match tables::user_id_by_identity(store, identity)? {
         Some(id) => tables::user(store, id),
         None => Ok(None),
     }
@@ -158,7 +162,7 @@ pub fn user_by_identity(store: &dyn ReadStore, identity: &Identity) -> Result<Op
 
 /// The effect that an identity provider's claims would have on an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
+pub struct ClaimsPreview {
     /// Whether `HeedIssuer` would change anything.
     pub is_change: bool,
     /// The claimed groups of which the user would be a member.
@@ -171,10 +175,20 @@ pub struct Heard {
 
 /// # Errors
 /// When the storage fails.
-pub fn heard(store: &dyn ReadStore, user: &User, says_admin: bool, groups: &[String]) -> Result<Heard, Fault> {
-    let heard = rules::groups_by_issuer(store, user.user_id, groups)?;
-    let is_change = heard.is_change() || rules::admin_by_issuer(user, says_admin).is_some();
-    Ok(Heard { is_change, groups: heard.holds, unknown: heard.unknown, full: heard.full })
+pub fn claims_preview(
+    store: &dyn ReadStore,
+    user: &User,
+    claims_admin: bool,
+    groups: &[String],
+) -> Result<ClaimsPreview, Fault> {
+    let claims_preview = rules::group_changes_from_claims(store, user.user_id, groups)?;
+    let is_change = claims_preview.is_change() || rules::admin_change_from_claims(user, claims_admin).is_some();
+    Ok(ClaimsPreview {
+        is_change,
+        groups: claims_preview.member_of,
+        unknown: claims_preview.unknown,
+        full: claims_preview.full,
+    })
 }
 
 /// When a token's session was opened, by the wall-clock time in the log.
@@ -189,33 +203,33 @@ pub fn opened_at(store: &dyn ReadStore, token_hash: &Sha256) -> Result<Option<Wa
 ///
 /// # Errors
 /// When the storage fails.
-pub fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option<Done>, Fault> {
-    tables::operation(store, user, &idempotency::name(store.scope().map(|scope| scope.key), id))
+pub fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option<IdempotencyRecord>, Fault> {
+    tables::operation(store, user, &idempotency::record_key(store.scope().map(|scope| scope.key), id))
 }
 
 /// The result for a retry of `command` whose fingerprint matches `record`.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn answer_again(
+pub fn original_result(
     store: &dyn ReadStore,
     user: UserId,
-    done: &Done,
+    record: &IdempotencyRecord,
     command: &Command,
 ) -> Result<CommandResult, Fault> {
-    idempotency::answer(store, user, done, command)
+    idempotency::original_result(store, user, record, command)
 }
 
 /// A page of all accounts, with their usage.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn users(store: &dyn ReadStore, cursor: Option<&str>, limit: usize) -> Asked<UserPage> {
-    settle(user_page(store, cursor, limit.clamp(1, MAX_PAGE)))
+pub fn users(store: &dyn ReadStore, cursor: Option<&str>, limit: usize) -> QueryResult<UserPage> {
+    split_rejection(user_page(store, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
-fn user_page(store: &dyn ReadStore, cursor: Option<&str>, limit: usize) -> Result<UserPage, Stop> {
-    let after = Cursor::read(Paged::Users, cursor)?.from;
+fn user_page(store: &dyn ReadStore, cursor: Option<&str>, limit: usize) -> Result<UserPage, RuleError> {
+    let after = PageCursor::read(CursorKind::Users, cursor)?.from;
     let policy = tables::policy(store)?;
     let from = keys::user(UserId(after.saturating_add(1)));
     let rows = store.scan(Table::Users, &from, None, limit + 1)?;
@@ -223,10 +237,10 @@ fn user_page(store: &dyn ReadStore, cursor: Option<&str>, limit: usize) -> Resul
     for (_, row) in &rows {
         if page.users.len() == limit {
             let last = page.users.last().map_or(0, |last| last.user_id.0);
-            page.next = Some(Cursor::new(Paged::Users, last, Vec::new()).write());
+            page.next = Some(PageCursor::new(CursorKind::Users, last, Vec::new()).write());
             break;
         }
-        page.users.push(shown(store, User::from_bytes(row)?, &policy)?);
+        page.users.push(describe_user(store, User::from_bytes(row)?, &policy)?);
     }
     Ok(page)
 }
@@ -237,10 +251,10 @@ fn user_page(store: &dyn ReadStore, cursor: Option<&str>, limit: usize) -> Resul
 /// When the storage fails.
 pub fn user_stat(store: &dyn ReadStore, username: &str) -> Result<Option<UserStat>, Fault> {
     let Some(user) = user_by_name(store, username)? else { return Ok(None) };
-    shown(store, user, &tables::policy(store)?).map(Some)
+    describe_user(store, user, &tables::policy(store)?).map(Some)
 }
 
-fn shown(store: &dyn ReadStore, user: User, policy: &Policy) -> Result<UserStat, Fault> {
+fn describe_user(store: &dyn ReadStore, user: User, policy: &Policy) -> Result<UserStat, Fault> {
     let usage = tables::usage(store, user.user_id)?;
     let heir = match tables::removal(store, user.user_id)? {
         Some(removal) => Some(tables::user(store, removal.heir)?.map_or_else(String::new, |heir| heir.username)),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::MAX_PAGE;
 use crate::path::MAX_COMPONENTS;
 use crate::record::Record;
-use crate::rows::{AuditRow, AuditState, DOOMED, NO_PARENT};
-use crate::rules::Describer;
+use crate::rows::{AuditRow, AuditState, NO_PARENT, REAP_PARENT};
+use crate::rules::EntryDescriber;
 use crate::{Fault, FileId, ReadStore, Sha256, audit as chain, tables};
 
 /// An audit row with its actor's name and its hash.
@@ -34,7 +34,7 @@ pub struct AuditPage {
 /// When the storage fails.
 pub fn audit(store: &dyn ReadStore, from: u64, limit: usize) -> Result<AuditPage, Fault> {
     let limit = limit.clamp(1, MAX_PAGE);
-    let mut names = Describer::new(store);
+    let mut names = EntryDescriber::new(store);
     let mut page = AuditPage::default();
     let from = from.max(tables::audit_state(store)?.first);
     for (number, bytes) in tables::audit_from(store, from, limit + 1)? {
@@ -58,16 +58,17 @@ pub fn audit(store: &dyn ReadStore, from: u64, limit: usize) -> Result<AuditPage
     Ok(page)
 }
 
-/// `owner:/path` of an entry. One that is in the trash, by itself or with an ancestor, has the path it was deleted from.
-fn last_path(store: &dyn ReadStore, users: &mut Describer<'_>, file: FileId) -> Result<Option<String>, Fault> {
+/// `owner:/path` of an entry. One that is in the trash, by itself or with an ancestor, has the path it was deleted
+/// from.
+fn last_path(store: &dyn ReadStore, users: &mut EntryDescriber<'_>, file: FileId) -> Result<Option<String>, Fault> {
     let (mut id, mut below) = (file, String::new());
     for _ in 0..=MAX_COMPONENTS {
-        let Some(entry) = tables::entry(store, id)?.filter(|entry| entry.parent != DOOMED) else { break };
+        let Some(entry) = tables::entry(store, id)?.filter(|entry| entry.parent != REAP_PARENT) else { break };
         if entry.parent == NO_PARENT {
             let path = if below.is_empty() { "/" } else { below.as_str() };
             return Ok(Some(format!("{}:{path}", users.username(entry.owner)?)));
         }
-        if let Some(deleted_at) = tables::binned_at(store, entry.owner, id)? {
+        if let Some(deleted_at) = tables::trashed_at(store, entry.owner, id)? {
             let Some(trashed) = tables::trashed(store, entry.owner, deleted_at, id)? else { break };
             return Ok(Some(format!("{}:{}{below}", users.username(entry.owner)?, trashed.path)));
         }

@@ -1,14 +1,14 @@
 //! Queries for backup and restore.
 
 use crate::path::MAX_COMPONENTS;
-use crate::rows::{BIN, ContentState, DOOMED, NO_PARENT, Restore, Server};
+use crate::rows::{ContentState, NO_PARENT, REAP_PARENT, RestoreProgress, Server, TRASH_PARENT};
 use crate::{BlobId, ContentId, Fault, FileId, ReadStore, Schema, rules, tables};
 
 /// The state of the cluster's running or finished restore.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn restore(store: &dyn ReadStore) -> Result<Option<Restore>, Fault> {
+pub fn restore(store: &dyn ReadStore) -> Result<Option<RestoreProgress>, Fault> {
     tables::restore(store)
 }
 
@@ -33,8 +33,8 @@ pub fn is_unused(store: &dyn ReadStore) -> Result<bool, Fault> {
 pub fn missing_contents(store: &dyn ReadStore, contents: &[ContentId]) -> Result<Vec<ContentId>, Fault> {
     let mut missing = Vec::new();
     for id in contents {
-        let there = tables::content(store, *id)?.is_some_and(|content| content.state == ContentState::Sealed);
-        if !there {
+        let exists = tables::content(store, *id)?.is_some_and(|content| content.state == ContentState::Sealed);
+        if !exists {
             missing.push(*id);
         }
     }
@@ -54,21 +54,21 @@ pub fn full_path(store: &dyn ReadStore, file: FileId) -> Result<String, Fault> {
     };
     let (mut names, mut parent) = (vec![entry.name], entry.parent);
     while parent != NO_PARENT {
-        if parent == DOOMED || parent == BIN {
+        if parent == REAP_PARENT || parent == TRASH_PARENT {
             // A deleted entry has a numeric internal name and no path.
             names.pop();
             names.push("(deleted)".to_owned());
             break;
         }
-        let above = if names.len() <= MAX_COMPONENTS { tables::entry(store, parent)? } else { None };
-        let Some(above) = above else {
+        let ancestor = if names.len() <= MAX_COMPONENTS { tables::entry(store, parent)? } else { None };
+        let Some(ancestor) = ancestor else {
             names.push("?".to_owned());
             break;
         };
-        if above.parent != NO_PARENT {
-            names.push(above.name);
+        if ancestor.parent != NO_PARENT {
+            names.push(ancestor.name);
         }
-        parent = above.parent;
+        parent = ancestor.parent;
     }
     names.reverse();
     Ok(format!("{owner}:/{}", names.join("/")))
@@ -78,7 +78,7 @@ pub fn full_path(store: &dyn ReadStore, file: FileId) -> Result<String, Fault> {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn is_named(store: &dyn ReadStore, blob: BlobId) -> Result<bool, Fault> {
+pub fn is_referenced(store: &dyn ReadStore, blob: BlobId) -> Result<bool, Fault> {
     Ok(super::extent_of_blob(store, &tables::servers(store)?, blob)?.is_some())
 }
 
@@ -87,17 +87,17 @@ pub fn is_named(store: &dyn ReadStore, blob: BlobId) -> Result<bool, Fault> {
 /// # Errors
 /// When the storage fails.
 pub fn holders(store: &dyn ReadStore, blob: BlobId) -> Result<Vec<Server>, Fault> {
-    let (mut named, mut listed) = (Vec::new(), Vec::new());
+    let (mut referenced, mut garbage) = (Vec::new(), Vec::new());
     for server in tables::servers(store)? {
         let id = server.server_id;
         if tables::placement(store, id, blob)?.is_some() {
-            named.push(server);
+            referenced.push(server);
         } else if !tables::garbage_of(store, id, blob, 1)?.is_empty() {
-            listed.push(server);
+            garbage.push(server);
         }
     }
-    named.append(&mut listed);
-    Ok(named)
+    referenced.append(&mut garbage);
+    Ok(referenced)
 }
 
 /// The cluster's schema; `None` before bootstrap.

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::budget::Budget;
-use super::{Asked, MAX_PAGE};
+use super::budget::ReadBudget;
+use super::{MAX_PAGE, QueryResult};
 use crate::attributes::Tags;
 use crate::iam::Action;
 use crate::record::Record;
@@ -12,8 +12,8 @@ use crate::rows::{
     Acl, AclGrant, AclGrantee, Bucket, BucketPolicy, Cors, Entry, Lifecycle, Ownership, PublicAccessBlock,
     PublishedName,
 };
+use crate::rule_error::{RuleError, split_rejection};
 use crate::rules;
-use crate::stop::{Stop, settle};
 use crate::tables::{self, keys};
 use crate::terms::FileRef;
 use crate::{Fault, FileId, ReadStore, Table, UserId, WallTime};
@@ -34,7 +34,8 @@ pub struct ResolvedBucket {
 }
 
 impl ResolvedBucket {
-    /// Whether the bucket's policy or ACL currently gives everybody some access. The ACLs of objects are not considered.
+    /// Whether the bucket's policy or ACL currently gives everybody some access. The ACLs of objects are not
+    /// considered.
     pub fn is_public(&self) -> bool {
         let Bucket { published, has_public_policy, acl, .. } = &self.settings;
         let by_policy = published.is_some() && *has_public_policy && !self.block.restrict_public_buckets;
@@ -46,8 +47,8 @@ impl ResolvedBucket {
         self.settings.has_public_objects && self.honours_public_acls()
     }
 
-    /// Whether a policy or an ACL that does not count as public may admit others. A policy that is confined to a network admits
-    /// anonymous clients from there, whatever the public access block says.
+    /// Whether a policy or an ACL that does not count as public may admit others. A policy that is confined to a
+    /// network admits anonymous clients from there, whatever the public access block says.
     pub fn may_admit_others(&self) -> bool {
         let Bucket { published, has_policy, has_public_policy, acl, .. } = &self.settings;
         let owner = AclGrantee::Account(self.owner_id);
@@ -65,7 +66,7 @@ impl ResolvedBucket {
 
 /// A bucket with all its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BucketSettings {
+pub struct BucketSettingsStat {
     pub bucket: ResolvedBucket,
     pub policy: Option<BucketPolicy>,
     pub cors: Option<Cors>,
@@ -86,7 +87,7 @@ pub struct BucketPage {
 
 /// A name that is published or reserved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BucketName {
+pub struct BucketNameStat {
     pub name: String,
     /// A username; empty if the account has been removed.
     pub owner: String,
@@ -166,12 +167,12 @@ pub fn bucket_cors(store: &dyn ReadStore, bucket: FileId) -> Result<Option<Cors>
 ///
 /// # Errors
 /// When the storage fails.
-pub fn bucket(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Asked<ResolvedBucket> {
-    settle(rules::reach_or_pass(store, user, bucket).and_then(|(reached, _)| {
-        if !reached.entry.is_directory() || reached.above.len() != 1 {
+pub fn bucket(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> QueryResult<ResolvedBucket> {
+    split_rejection(rules::resolve_or_scope_ancestor(store, user, bucket).and_then(|(resolved, _)| {
+        if !resolved.entry.is_directory() || resolved.ancestors.len() != 1 {
             return Err(rules::not_found());
         }
-        Ok(describe(store, reached.entry)?)
+        Ok(describe(store, resolved.entry)?)
     }))
 }
 
@@ -179,13 +180,13 @@ pub fn bucket(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Asked<Re
 ///
 /// # Errors
 /// When the storage fails.
-pub fn bucket_settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Asked<BucketSettings> {
-    settle(settings(store, user, bucket))
+pub fn bucket_settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> QueryResult<BucketSettingsStat> {
+    split_rejection(settings(store, user, bucket))
 }
 
-fn settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<BucketSettings, Stop> {
-    let reached = rules::own_bucket(store, user, bucket)?;
-    let shown = [
+fn settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<BucketSettingsStat, RuleError> {
+    let resolved = rules::own_bucket(store, user, bucket)?;
+    let actions = [
         Action::GetBucketAcl,
         Action::GetBucketCors,
         Action::GetBucketObjectLockConfiguration,
@@ -195,10 +196,10 @@ fn settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<Buc
         Action::GetBucketVersioning,
         Action::GetLifecycleConfiguration,
     ];
-    rules::denied_operations::check_actions(store, user, &reached, &shown)?;
-    let entry = reached.entry;
+    rules::denied_operations::check_actions(store, user, &resolved, &actions)?;
+    let entry = resolved.entry;
     let id = entry.file_id;
-    Ok(BucketSettings {
+    Ok(BucketSettingsStat {
         bucket: describe(store, entry)?,
         policy: tables::bucket_policy(store, id)?,
         cors: tables::bucket_cors(store, id)?,
@@ -207,8 +208,8 @@ fn settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<Buc
     })
 }
 
-/// The user's own buckets, and those of others that resolve for the user and are shared with or attached by the user. A bound
-/// access key sees only its own bucket. The names start with `prefix` and sort after `after`.
+/// The user's own buckets, and those of others that resolve for the user and are shared with or attached by the user. A
+/// bound access key sees only its own bucket. The names start with `prefix` and sort after `after`.
 ///
 /// # Errors
 /// When the storage fails.
@@ -218,11 +219,23 @@ pub fn buckets(
     prefix: &str,
     after: Option<&str>,
     limit: usize,
-) -> Asked<BucketPage> {
-    settle(bucket_page(&Budget::new(store), user, prefix, after.unwrap_or_default(), limit.clamp(1, MAX_PAGE)))
+) -> QueryResult<BucketPage> {
+    split_rejection(bucket_page(
+        &ReadBudget::new(store),
+        user,
+        prefix,
+        after.unwrap_or_default(),
+        limit.clamp(1, MAX_PAGE),
+    ))
 }
 
-fn bucket_page(store: &Budget<'_>, user: UserId, prefix: &str, after: &str, limit: usize) -> Result<BucketPage, Stop> {
+fn bucket_page(
+    store: &ReadBudget<'_>,
+    user: UserId,
+    prefix: &str,
+    after: &str,
+    limit: usize,
+) -> Result<BucketPage, RuleError> {
     let account = rules::caller(store, user)?;
     let is_wanted = |name: &str| name.starts_with(prefix) && name > after;
     let mut page = BucketPage { buckets: Vec::new(), next: None, user_id: user, username: account.username };
@@ -257,7 +270,7 @@ fn bucket_page(store: &Budget<'_>, user: UserId, prefix: &str, after: &str, limi
         last = Some(name);
         let Some(bucket) = rules::resolve_bucket(store, Some(user), name)? else { continue };
         let is_attached = candidates.get(name) == Some(&(bucket.file_id, true));
-        if is_attached || settle(rules::trace(store, user, bucket.file_id))?.is_ok() {
+        if is_attached || split_rejection(rules::resolve_as(store, user, bucket.file_id))?.is_ok() {
             page.buckets.push(describe(store, bucket)?);
         }
     }
@@ -268,14 +281,14 @@ fn bucket_page(store: &Budget<'_>, user: UserId, prefix: &str, after: &str, limi
 ///
 /// # Errors
 /// When the storage fails.
-pub fn bucket_names(store: &dyn ReadStore, after: Option<&str>, limit: usize) -> Result<Vec<BucketName>, Fault> {
+pub fn bucket_names(store: &dyn ReadStore, after: Option<&str>, limit: usize) -> Result<Vec<BucketNameStat>, Fault> {
     let from = keys::after(after.unwrap_or_default().as_bytes());
     let rows = store.scan(Table::BucketNames, &from, None, limit.clamp(1, MAX_PAGE))?;
     rows.iter()
         .map(|(key, value)| {
             let (name, row) = (String::from_utf8_lossy(key).into_owned(), PublishedName::from_bytes(value)?);
             let is_in_use = rules::published_bucket(store, &name)?.is_some();
-            Ok(BucketName { name, owner: username(store, row.owner)?, is_in_use, was_public: row.was_public })
+            Ok(BucketNameStat { name, owner: username(store, row.owner)?, is_in_use, was_public: row.was_public })
         })
         .collect()
 }

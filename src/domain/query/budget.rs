@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use crate::store::Row;
-use crate::{Fault, ReadStore, Scope, Table};
+use crate::{AccessScope, Fault, ReadStore, Table};
 
 /// The number of gets and scanned rows after which a page ends, even if it is not full. A page of a thousand of the
 /// user's own files costs about 4,000. By a rough estimate, the limit takes under 100 ms even if much comes from disk.
@@ -20,12 +20,12 @@ fn work_of_policy(bytes: usize) -> usize {
 
 /// Wraps a store and counts its reads. It never fails a read, because a partly read item is useless. The caller checks
 /// the budget between steps, whose cost is bounded by the depth of a path.
-pub(super) struct Budget<'a> {
+pub(super) struct ReadBudget<'a> {
     store: &'a dyn ReadStore,
     left: Cell<usize>,
 }
 
-impl<'a> Budget<'a> {
+impl<'a> ReadBudget<'a> {
     pub(super) fn new(store: &'a dyn ReadStore) -> Self {
         Self { store, left: Cell::new(MAX_READS) }
     }
@@ -44,7 +44,7 @@ impl<'a> Budget<'a> {
     }
 }
 
-impl ReadStore for Budget<'_> {
+impl ReadStore for ReadBudget<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.spend(1);
         let row = self.store.get(table, key)?;
@@ -64,7 +64,7 @@ impl ReadStore for Budget<'_> {
         self.store.origin()
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.store.scope()
     }
 }

@@ -1,12 +1,13 @@
-//! Reads the change feed: for a user, who sees one entry and what is below it, and for the delivery of bucket notifications.
+//! Reads the change feed: for a user, who sees one entry and what is below it, and for the delivery of bucket
+//! notifications.
 
-use super::budget::Budget;
+use super::budget::ReadBudget;
 use super::hidden_folders::HiddenFolders;
-use super::{Asked, MAX_PAGE};
+use super::{MAX_PAGE, QueryResult};
 use crate::record::Record as _;
-use crate::rows::{Event, EventKind, EventPlace, FEED_MS, Feed, NotificationRule, Notifications};
-use crate::rules::{self, Reached};
-use crate::stop::{Stop, settle};
+use crate::rows::{EventKind, EventLocation, FEED_MS, Feed, FeedEvent, NotificationRule, Notifications};
+use crate::rule_error::{RuleError, split_rejection};
+use crate::rules::{self, ResolvedEntry};
 use crate::tables::{self, MAX_NOTIFYING_BUCKETS, keys};
 use crate::terms::FileRef;
 use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, Table, UserId, recovery};
@@ -23,7 +24,7 @@ pub struct FeedPosition {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Changes {
+pub enum FeedReadResult {
     /// The request has no position and the tree has no feed: propose `Subscribe`, and ask again.
     Unsubscribed,
     /// Events since the position are lost or may not be shown: the client must list again.
@@ -33,8 +34,9 @@ pub enum Changes {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangePage {
-    /// Their paths start with the watched entry's present path. A move into it is a creation, and one out of it a deletion.
-    pub events: Vec<Event>,
+    /// Their paths start with the watched entry's present path. A move into it is a creation, and one out of it a
+    /// deletion.
+    pub events: Vec<FeedEvent>,
     pub position: FeedPosition,
     /// The feed has further events, even if this page is empty.
     pub more: bool,
@@ -55,22 +57,22 @@ pub fn changes(
     from: Option<FeedPosition>,
     now: ClusterTime,
     limit: usize,
-) -> Asked<Changes> {
-    settle(page(&Budget::new(store), user, file, from, now, limit.clamp(1, MAX_PAGE)))
+) -> QueryResult<FeedReadResult> {
+    split_rejection(page(&ReadBudget::new(store), user, file, from, now, limit.clamp(1, MAX_PAGE)))
 }
 
 fn page(
-    store: &Budget<'_>,
+    store: &ReadBudget<'_>,
     user: UserId,
     file: &FileRef,
     from: Option<FeedPosition>,
     now: ClusterTime,
     limit: usize,
-) -> Result<Changes, Stop> {
+) -> Result<FeedReadResult, RuleError> {
     let watched = rules::listable(store, user, file)?;
     let tree = rules::tree_owner(store, &watched)?;
     let Some(feed) = feed(store, tree)? else {
-        return Ok(if from.is_some() { Changes::Expired } else { Changes::Unsubscribed });
+        return Ok(if from.is_some() { FeedReadResult::Expired } else { FeedReadResult::Unsubscribed });
     };
     let (generation, next) = (recovery::generation_counter(store)?, from.map_or(feed.next, |from| from.next));
     // A recipient can lose access without an event in this feed. All terms only rise.
@@ -80,14 +82,14 @@ fn page(
     }
     let mut position = FeedPosition { generation, epoch, file_id: watched.entry.file_id, next };
     if from.is_some_and(|from| from != position) || !(feed.first..=feed.next).contains(&next) {
-        return Ok(Changes::Expired);
+        return Ok(FeedReadResult::Expired);
     }
     let has_denials = watched.denials(store, user)?.is_some();
     let hidden = HiddenFolders::new(store, user);
-    let (mut viewer, mut events) = (Viewer { store, hidden, user, tree, watched, has_denials }, Vec::new());
+    let (mut viewer, mut events) = (FeedViewer { store, hidden, user, tree, watched, has_denials }, Vec::new());
     for (number, event) in if next < feed.next { tables::events(store, tree, next, limit)? } else { Vec::new() } {
         if number != position.next || viewer.may_have_lost_access(&event)? {
-            return Ok(Changes::Expired);
+            return Ok(FeedReadResult::Expired);
         }
         events.extend(viewer.view(event)?);
         position.next = number.saturating_add(1);
@@ -96,36 +98,39 @@ fn page(
         }
     }
     let renew = feed.expires_at < now.plus_ms(FEED_MS / 2);
-    Ok(Changes::Page(ChangePage { events, position, more: position.next < feed.next, renew, tree }))
+    Ok(FeedReadResult::Page(ChangePage { events, position, more: position.next < feed.next, renew, tree }))
 }
 
-struct Viewer<'a> {
+struct FeedViewer<'a> {
     store: &'a dyn ReadStore,
     hidden: HiddenFolders<'a>,
     user: UserId,
     tree: UserId,
-    watched: Reached,
+    watched: ResolvedEntry,
     /// A bucket policy can deny the viewer access by path, so that a rename can end it.
     has_denials: bool,
 }
 
-impl Viewer<'_> {
+impl FeedViewer<'_> {
     /// Whether the events that follow may stem from a time at which the viewer could not see the watched entry.
-    fn may_have_lost_access(&self, event: &Event) -> Result<bool, Fault> {
+    fn may_have_lost_access(&self, event: &FeedEvent) -> Result<bool, Fault> {
         let id = self.watched.entry.file_id;
         let follows_moves = self.watched.is_own
             && !self.has_denials
             && self.store.scope().and_then(|it| it.bound_to).is_none_or(|top| top == id);
-        // The loss of access to a former ancestor is not recognised below, and the move away from it may be on a later page.
-        let was_elsewhere = |place: &EventPlace| {
+        // The loss of access to a former ancestor is not recognised below, and the move away from it may be on a later
+        // page.
+        let was_elsewhere = |place: &EventLocation| {
             let depth = place.above.iter().chain([&event.file_id]).position(|above| *above == id);
             let was_renamed = self.has_denials && !place.path.components().starts_with(self.watched.path.components());
-            depth.is_some_and(|depth| was_renamed || !place.above[..depth].iter().eq(self.watched.above.iter().rev()))
+            depth.is_some_and(|depth| {
+                was_renamed || !place.above[..depth].iter().eq(self.watched.ancestors.iter().rev())
+            })
         };
         if !follows_moves && event.from.iter().chain([&event.place]).any(was_elsewhere) {
             return Ok(true);
         }
-        if event.file_id != id && !self.watched.above.contains(&event.file_id) {
+        if event.file_id != id && !self.watched.ancestors.contains(&event.file_id) {
             return Ok(false);
         }
         Ok(match (event.kind, &event.from) {
@@ -140,7 +145,7 @@ impl Viewer<'_> {
         })
     }
 
-    fn view(&mut self, event: Event) -> Result<Option<Event>, Fault> {
+    fn view(&mut self, event: FeedEvent) -> Result<Option<FeedEvent>, Fault> {
         if event.kind == EventKind::History || (event.kind == EventKind::Grants && !self.watched.is_owner()) {
             return Ok(None);
         }
@@ -153,11 +158,11 @@ impl Viewer<'_> {
             (None, Some(to)) if event.from.is_some() => (EventKind::Created, to, None),
             (from, Some(to)) => (event.kind, to, from),
         };
-        Ok(Some(Event { kind, place, from, revoked: Vec::new(), removed: None, metadata: None, ..event }))
+        Ok(Some(FeedEvent { kind, place, from, revoked: Vec::new(), removed: None, metadata: None, ..event }))
     }
 
     /// A place as the viewer knows it, with `above` starting at the watched entry; `None` if it is hidden.
-    fn place(&mut self, file: FileId, place: &EventPlace) -> Result<Option<EventPlace>, Fault> {
+    fn place(&mut self, file: FileId, place: &EventLocation) -> Result<Option<EventLocation>, Fault> {
         let Some(depth) = place.above.iter().chain([&file]).position(|id| *id == self.watched.entry.file_id) else {
             return Ok(None);
         };
@@ -170,7 +175,7 @@ impl Viewer<'_> {
         {
             return Ok(None);
         }
-        Ok(FilePath::from_components(names).map(|path| EventPlace { path, above: place.above[depth..].to_vec() }))
+        Ok(FilePath::from_components(names).map(|path| EventLocation { path, above: place.above[depth..].to_vec() }))
     }
 }
 
@@ -188,15 +193,20 @@ pub fn feed(store: &dyn ReadStore, tree: UserId) -> Result<Option<Feed>, Fault> 
 ///
 /// # Errors
 /// When the storage fails.
-pub fn feed_events(store: &dyn ReadStore, tree: UserId, from: u64, limit: usize) -> Result<Vec<(u64, Event)>, Fault> {
+pub fn feed_events(
+    store: &dyn ReadStore,
+    tree: UserId,
+    from: u64,
+    limit: usize,
+) -> Result<Vec<(u64, FeedEvent)>, Fault> {
     tables::events(store, tree, from, limit)
 }
 
 /// # Errors
 /// When the storage fails.
-pub fn notification_rules(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Asked<Vec<NotificationRule>> {
-    let read = |bucket: Reached| Ok(tables::notifications(store, user, bucket.entry.file_id)?.rules);
-    settle(rules::own_bucket(store, user, bucket).and_then(read))
+pub fn notification_rules(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> QueryResult<Vec<NotificationRule>> {
+    let read = |bucket: ResolvedEntry| Ok(tables::notifications(store, user, bucket.entry.file_id)?.rules);
+    split_rejection(rules::own_bucket(store, user, bucket).and_then(read))
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

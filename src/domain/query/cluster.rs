@@ -1,21 +1,26 @@
 //! The cluster, its servers and its jobs.
 
-use super::Ring;
-use crate::placement::{alternating, required_machines};
-use crate::rows::{ClusterInfo, DOOMED, Server, ServerState, SweepKind};
-use crate::tables::Class;
+use super::RingSnapshot;
+use crate::placement::{interleaved_ring, required_machines};
+use crate::rows::{ClusterInfo, REAP_PARENT, Server, ServerState, SweepKind};
+use crate::tables::ExpiryClass;
 use crate::terms::Policy;
 use crate::{ClusterTime, Epoch, Fault, PublicKey, ReadStore, ServerId, ServerUuid, tables};
 
 /// # Errors
 /// When the storage fails.
-pub fn ring(store: &dyn ReadStore) -> Result<Ring, Fault> {
+pub fn ring(store: &dyn ReadStore) -> Result<RingSnapshot, Fault> {
     let (servers, policy) = (tables::servers(store)?, tables::policy(store)?);
     let required_machines = required_machines(store, &policy)?;
-    Ok(Ring { copies: policy.copies, required_machines, order: alternating(tables::ring(store)?, &servers), servers })
+    Ok(RingSnapshot {
+        copies: policy.copies,
+        required_machines,
+        order: interleaved_ring(tables::ring(store)?, &servers),
+        servers,
+    })
 }
 
-/// All file servers that ever registered, by id.
+/// All registered file servers, by id.
 ///
 /// # Errors
 /// When the storage fails.
@@ -66,7 +71,7 @@ pub fn cluster_time(store: &dyn ReadStore) -> Result<ClusterTime, Fault> {
 /// # Errors
 /// When the storage fails.
 pub fn due(store: &dyn ReadStore, now: ClusterTime) -> Result<bool, Fault> {
-    for class in Class::ALL {
+    for class in ExpiryClass::ALL {
         if !tables::due_expiries(store, class, now, 1)?.is_empty() {
             return Ok(true);
         }
@@ -79,13 +84,13 @@ pub fn due(store: &dyn ReadStore, now: ClusterTime) -> Result<bool, Fault> {
 /// # Errors
 /// When the storage fails.
 pub fn trash_pending(store: &dyn ReadStore, now: ClusterTime, unread_before: ClusterTime) -> Result<bool, Fault> {
-    Ok(tables::has_children(store, DOOMED)? || !tables::dead(store, now, unread_before, 1)?.is_empty())
+    Ok(tables::has_children(store, REAP_PARENT)? || !tables::dead(store, now, unread_before, 1)?.is_empty())
 }
 
 /// A summary of the state whose change wakes the repair job. It is cheap to poll, and omits counters that change during
 /// normal operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Signal {
+pub struct RepairSignal {
     pub servers: Vec<ServerSignal>,
     pub ring: Vec<ServerId>,
     pub copies: u32,
@@ -108,8 +113,8 @@ pub struct ServerSignal {
 
 /// # Errors
 /// When the storage fails.
-pub fn signal(store: &dyn ReadStore) -> Result<Signal, Fault> {
-    let told = |server: &Server| ServerSignal {
+pub fn signal(store: &dyn ReadStore) -> Result<RepairSignal, Fault> {
+    let describe = |server: &Server| ServerSignal {
         server_id: server.server_id,
         epoch: server.epoch,
         state: server.state,
@@ -117,8 +122,8 @@ pub fn signal(store: &dyn ReadStore) -> Result<Signal, Fault> {
         owes: server.is_unsound() || server.recount.is_some(),
     };
     let sweep = |kind| Ok(tables::sweep(store, kind)?.map(|sweep| (sweep.since, sweep.resting)));
-    Ok(Signal {
-        servers: tables::servers(store)?.iter().map(told).collect(),
+    Ok(RepairSignal {
+        servers: tables::servers(store)?.iter().map(describe).collect(),
         ring: tables::ring(store)?,
         copies: tables::policy(store)?.copies,
         sweeps: SweepKind::ALL.into_iter().map(sweep).collect::<Result<_, Fault>>()?,

@@ -10,11 +10,11 @@ use crate::RejectionKind;
 use crate::path::MAX_PATH_BYTES;
 use crate::record::Record;
 use crate::record::declare::record;
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 
 /// The listing that a cursor belongs to. It is invalid for any other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Paged {
+pub(super) enum CursorKind {
     Children = 1,
     Everything = 2,
     Locks = 3,
@@ -34,7 +34,7 @@ pub(super) enum Paged {
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub(super) struct Cursor as "cursor" {
+    pub(super) struct PageCursor as "cursor" {
         paged: u32 = 1,
         /// The first entry id or fence that the next page may contain.
         pub(super) from: u64 = 2,
@@ -43,8 +43,8 @@ record! {
     }
 }
 
-impl Cursor {
-    pub(super) fn new(paged: Paged, from: u64, after: Vec<String>) -> Self {
+impl PageCursor {
+    pub(super) fn new(paged: CursorKind, from: u64, after: Vec<String>) -> Self {
         Self { paged: paged as u32, from, after }
     }
 
@@ -53,7 +53,7 @@ impl Cursor {
     }
 
     /// Parses a request's cursor. Without one, the listing starts at the beginning.
-    pub(super) fn read(paged: Paged, text: Option<&str>) -> Result<Self, Stop> {
+    pub(super) fn read(paged: CursorKind, text: Option<&str>) -> Result<Self, RuleError> {
         let Some(text) = text else { return Ok(Self::new(paged, 0, Vec::new())) };
         let decode = || {
             // Base64 adds a third, and each name has a tag and a length.
@@ -73,13 +73,13 @@ mod tests {
     use ringmaster_testkit::fuzz::try_text;
 
     #[test]
-    fn cursors_that_are_bent() {
+    fn fuzz_rejects_malformed_cursors() {
         let valid = [
-            Cursor::new(Paged::Children, 7, Vec::new()).write(),
-            Cursor::new(Paged::Children, 0, vec!["photos".to_owned(), "june".to_owned()]).write(),
+            PageCursor::new(CursorKind::Children, 7, Vec::new()).write(),
+            PageCursor::new(CursorKind::Children, 0, vec!["photos".to_owned(), "june".to_owned()]).write(),
         ];
         try_text(&valid, |text| {
-            if let Ok(cursor) = Cursor::read(Paged::Children, Some(text)) {
+            if let Ok(cursor) = PageCursor::read(CursorKind::Children, Some(text)) {
                 assert_eq!(cursor.write(), text);
             }
         });

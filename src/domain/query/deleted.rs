@@ -1,11 +1,11 @@
 //! The extents of permanently deleted files that are not released yet.
 //!
-//! A content of several extents keeps its rows for `garbage.linger`, or while a reader pins it. Its copies are still in the
-//! servers' counters and on the list of repairs, although no file needs them.
+//! A content of several extents keeps its rows for `garbage.linger`, or while a reader pins it. Its copies are still in
+//! the servers' counters and on the list of repairs, although no file needs them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::rows::{Extent, Layout, Server, Tally};
+use crate::rows::{ContentLayout, Extent, ReplicaTally, Server};
 use crate::tables::{self, keys};
 use crate::{ClusterTime, ContentId, ExtentAt, Fault, ReadStore, ServerId};
 
@@ -20,7 +20,7 @@ pub(crate) fn deleted_contents(store: &dyn ReadStore) -> Result<BTreeSet<Content
 #[derive(Default)]
 pub(super) struct DeletedExtents {
     contents: BTreeSet<ContentId>,
-    tallies: BTreeMap<ServerId, Tally>,
+    tallies: BTreeMap<ServerId, ReplicaTally>,
     /// Keys of the table `Repairs`.
     repairs: BTreeSet<Vec<u8>>,
 }
@@ -37,11 +37,11 @@ impl DeletedExtents {
             left -= 1;
             let Some(content) = tables::content(store, id)?.filter(|_| deleted.contents.insert(id)) else { continue };
             let extents = match content.layout {
-                Layout::One(extent) => vec![(id.start(), extent)],
-                Layout::Many(_) => tables::extents_of(store, id, 0, left)?,
+                ContentLayout::One(extent) => vec![(id.start(), extent)],
+                ContentLayout::Many(_) => tables::extents_of(store, id, 0, left)?,
                 // Its sources are released, and counted here, after it has been reaped.
-                Layout::Slices(_) => Vec::new(),
-                Layout::Pieces(_) => {
+                ContentLayout::Slices(_) => Vec::new(),
+                ContentLayout::Pieces(_) => {
                     contents.extend(exclusive_parts(store, id, &mut left)?);
                     Vec::new()
                 }
@@ -65,7 +65,7 @@ impl DeletedExtents {
     }
 
     /// The deleted extents' contribution to a server's counters.
-    pub(super) fn on(&self, server: ServerId) -> Tally {
+    pub(super) fn on(&self, server: ServerId) -> ReplicaTally {
         self.tallies.get(&server).copied().unwrap_or_default()
     }
 
@@ -75,9 +75,9 @@ impl DeletedExtents {
 }
 
 /// The parts of a multipart content that no other content refers to. Subtracts the rows that it reads from `left`.
-fn exclusive_parts(store: &dyn ReadStore, whole: ContentId, left: &mut usize) -> Result<Vec<ContentId>, Fault> {
-    let pieces = tables::pieces_of(store, whole, 0, *left / 4)?.into_iter().map(|(_, piece)| piece.content_id);
-    let parts = tables::parts_after(store, whole, 0, *left / 4)?.into_iter().map(|(_, part)| part.content_id);
+fn exclusive_parts(store: &dyn ReadStore, multipart: ContentId, left: &mut usize) -> Result<Vec<ContentId>, Fault> {
+    let pieces = tables::pieces_of(store, multipart, 0, *left / 4)?.into_iter().map(|(_, piece)| piece.content_id);
+    let parts = tables::parts_after(store, multipart, 0, *left / 4)?.into_iter().map(|(_, part)| part.content_id);
     let mut references: BTreeMap<ContentId, u64> = BTreeMap::new();
     for id in pieces.chain(parts) {
         *references.entry(id).or_default() += 1;

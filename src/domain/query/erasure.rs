@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::Asked;
+use super::QueryResult;
 use crate::redundancy::RedundancyModel;
 use crate::rows::{Extent, Server};
-use crate::stop::settle;
+use crate::rule_error::split_rejection;
 use crate::{BlobId, CopyAt, ExtentAt, Fault, ReadStore, ServerId, rules, safe_mode, tables};
 
 /// The most garbage rows that [`pending_deletions`] reads.
@@ -20,7 +20,7 @@ pub enum CopyState {
     /// The copy is listed for deletion, and no extent references it.
     Garbage,
     /// An extent references the copy.
-    Named,
+    Referenced,
     /// The index has no row for the copy, or only an obsolete one.
     Unknown,
 }
@@ -32,20 +32,20 @@ pub enum CopyState {
 pub fn copy_state(store: &dyn ReadStore, copy: CopyAt) -> Result<CopyState, Fault> {
     let CopyAt { server_id, blob_id, copy_id } = copy;
     if tables::placement(store, server_id, blob_id)?.is_some_and(|placement| placement.copy_id == copy_id) {
-        return Ok(CopyState::Named);
+        return Ok(CopyState::Referenced);
     }
     let listed = tables::garbage(store, server_id, blob_id, copy_id)?.is_some();
     Ok(if listed && !tables::is_garbage_obsolete(store, copy)? { CopyState::Garbage } else { CopyState::Unknown })
 }
 
 /// Finds the released copies that a live extent still needs.
-pub struct ErasureJudge {
+pub struct ErasureChecker {
     model: Arc<RedundancyModel>,
     servers: Vec<Server>,
     suspect: BTreeSet<ServerId>,
 }
 
-impl ErasureJudge {
+impl ErasureChecker {
     /// # Errors
     /// When the storage fails.
     pub fn read(store: &dyn ReadStore) -> Result<Self, Fault> {
@@ -74,9 +74,10 @@ impl ErasureJudge {
 /// # Errors
 /// When the storage fails.
 pub fn holds_last_copies(store: &dyn ReadStore, id: ServerId) -> Result<bool, Fault> {
-    let judge = ErasureJudge::read(store)?;
-    let is_running = judge.servers.iter().any(|server| server.server_id == id && server.is_serving());
-    if !is_running || (!judge.servers.iter().any(Server::is_unsound) && tables::repairs_from(store, &[], 1)?.is_empty())
+    let checker = ErasureChecker::read(store)?;
+    let is_running = checker.servers.iter().any(|server| server.server_id == id && server.is_serving());
+    if !is_running
+        || (!checker.servers.iter().any(Server::is_unsound) && tables::repairs_from(store, &[], 1)?.is_empty())
     {
         return Ok(false);
     }
@@ -87,9 +88,9 @@ pub fn holds_last_copies(store: &dyn ReadStore, id: ServerId) -> Result<bool, Fa
     }
     for (_, copy, row) in rows {
         if row.deleted_at.is_none()
-            && let Some((_, extent)) = judge.needed_by(store, copy)?
+            && let Some((_, extent)) = checker.needed_by(store, copy)?
             && !extent.lost
-            && !judge.model.margin(&extent).is_readable()
+            && !checker.model.margin(&extent).is_readable()
         {
             return Ok(true);
         }
@@ -101,8 +102,8 @@ pub fn holds_last_copies(store: &dyn ReadStore, id: ServerId) -> Result<bool, Fa
 ///
 /// # Errors
 /// When the storage fails.
-pub fn precheck_server_removal(store: &dyn ReadStore, id: ServerId) -> Asked<()> {
-    settle(tables::server(store, id)?.as_ref().map_or(Ok(()), rules::check_removable))
+pub fn precheck_server_removal(store: &dyn ReadStore, id: ServerId) -> QueryResult<()> {
+    split_rejection(tables::server(store, id)?.as_ref().map_or(Ok(()), rules::check_removable))
 }
 
 /// Whether a running backup may still read garbage from a file server: a copy that was released after the backup began.

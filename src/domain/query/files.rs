@@ -1,28 +1,30 @@
 //! Queries for the metadata of single files and for access to them.
 
-use super::{AccessDecision, AccessMode, Asked};
+use super::{AccessDecision, AccessMode, QueryResult};
 use crate::response::Stat;
 use crate::rows::Extent;
-use crate::rules::{self, Describer, Found, Reached, Tokens};
-use crate::stop::{Stop, reject, settle};
-use crate::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
+use crate::rule_error::{RuleError, reject, split_rejection};
+use crate::rules::{self, EntryDescriber, LockTokens, PathLookup, ResolvedEntry};
+use crate::terms::{FileRef, LockProof, PathRef, Precondition, ReplaceConditions};
 use crate::{ExtentAt, Fault, Fence, FileId, FilePath, ReadStore, RejectionKind, UserId, tables};
 
-fn describe(store: &dyn ReadStore, reached: Reached) -> Result<Stat, Stop> {
-    Ok(Describer::new(store).stat(&reached.entry, reached.path, reached.access)?)
+fn describe(store: &dyn ReadStore, resolved: ResolvedEntry) -> Result<Stat, RuleError> {
+    Ok(EntryDescriber::new(store).stat(&resolved.entry, resolved.path, resolved.access)?)
 }
 
 /// The metadata of one entry. A bound access key also sees the ancestors of the entry that it is bound to.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn stat(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<Stat> {
-    settle(rules::reach_or_pass(store, user, file).and_then(|(reached, _)| describe(store, reached)))
+pub fn stat(store: &dyn ReadStore, user: UserId, file: &FileRef) -> QueryResult<Stat> {
+    split_rejection(
+        rules::resolve_or_scope_ancestor(store, user, file).and_then(|(resolved, _)| describe(store, resolved)),
+    )
 }
 
-/// The spelling under which a path is stored. Each component that does not exist is replaced by the first of its `alternatives`
-/// that does. A replacement is kept only if the user can see the entry that it names or one below it on the path, so the result
-/// reveals nothing about other people's trees.
+/// The spelling under which a path is stored. Each component that does not exist is replaced by the first of its
+/// `alternatives` that does. A replacement is kept only if the user can see the entry that it names or one below it on
+/// the path, so the result reveals nothing about other people's trees.
 ///
 /// # Errors
 /// When the storage fails.
@@ -33,7 +35,9 @@ pub fn stored_spelling(
     alternatives: impl Fn(&str) -> Vec<String>,
 ) -> Result<FilePath, Fault> {
     let root = FileRef::Path(PathRef { owner: at.owner.clone(), path: FilePath::default() });
-    let Ok(root) = settle(rules::find(&crate::Scoped::whole(store), user, &root))? else { return Ok(at.path.clone()) };
+    let Ok(root) = split_rejection(rules::find_unchecked(&crate::ScopedStore::unscoped(store), user, &root))? else {
+        return Ok(at.path.clone());
+    };
     let (mut names, mut deepest) = (at.path.components().to_vec(), root.file_id);
     'path: for name in &mut names {
         for candidate in std::iter::once(name.clone()).chain(alternatives(name)) {
@@ -44,7 +48,7 @@ pub fn stored_spelling(
         }
         break;
     }
-    let is_visible = settle(rules::reach_or_pass(store, user, &FileRef::Id(deepest)))?.is_ok();
+    let is_visible = split_rejection(rules::resolve_or_scope_ancestor(store, user, &FileRef::Id(deepest)))?.is_ok();
     Ok(FilePath::from_components(names).filter(|_| is_visible).unwrap_or_else(|| at.path.clone()))
 }
 
@@ -65,11 +69,14 @@ pub fn precheck_write(
     store: &dyn ReadStore,
     user: UserId,
     at: &PathRef,
-    replace: Option<&Replace>,
-    shown: &[LockProof],
+    replace: Option<&ReplaceConditions>,
+    lock_tokens: &[LockProof],
     bytes: u64,
-) -> Asked<u64> {
-    settle(rules::place(store, user, at, replace, shown).and_then(|found| room(store, &found, bytes)))
+) -> QueryResult<u64> {
+    split_rejection(
+        rules::resolve_destination(store, user, at, replace, lock_tokens)
+            .and_then(|found| available_bytes(store, &found, bytes)),
+    )
 }
 
 /// As [`precheck_write`], for an `Update`.
@@ -82,32 +89,33 @@ pub fn precheck_update(
     file: &FileRef,
     precondition: Option<&Precondition>,
     lock: Option<&LockProof>,
-    shown: &[LockProof],
+    lock_tokens: &[LockProof],
     bytes: u64,
-) -> Asked<u64> {
-    let reached = rules::allow_update(store, user, file, precondition, Tokens { relied: lock, shown });
-    settle(reached.and_then(|reached| room(store, &Found::Entry(reached), bytes)))
+) -> QueryResult<u64> {
+    let resolved =
+        rules::allow_update(store, user, file, precondition, LockTokens { required: lock, presented: lock_tokens });
+    split_rejection(resolved.and_then(|resolved| available_bytes(store, &PathLookup::Entry(resolved), bytes)))
 }
 
 /// The bytes that the quota and the upload link, if any, still allow at a destination. Rejects the write if `bytes` do
 /// not fit.
-fn room(store: &dyn ReadStore, found: &Found, bytes: u64) -> Result<u64, Stop> {
+fn available_bytes(store: &dyn ReadStore, found: &PathLookup, bytes: u64) -> Result<u64, RuleError> {
     let policy = tables::policy(store)?;
     let (usage, files) = match found {
-        Found::Nothing(spot) => (tables::usage(store, spot.owner)?, 1),
-        Found::Entry(reached) => {
-            let mut usage = tables::usage(store, reached.entry.owner)?;
-            if !rules::retained(store, &policy, reached.directories())?.keeps_versions() {
+        PathLookup::Vacant(vacant) => (tables::usage(store, vacant.owner)?, 1),
+        PathLookup::Entry(resolved) => {
+            let mut usage = tables::usage(store, resolved.entry.owner)?;
+            if !rules::effective_retention(store, &policy, resolved.directories())?.keeps_versions() {
                 // Replacing the current version frees its bytes.
-                let goes = reached.entry.file().map_or(0, |file| file.current.size);
-                usage.bytes = usage.bytes.saturating_sub(goes);
+                let replaced_bytes = resolved.entry.file().map_or(0, |file| file.current.size);
+                usage.bytes = usage.bytes.saturating_sub(replaced_bytes);
             }
             (usage, 0)
         }
     };
-    let of_link = rules::upload_link_room(store, bytes)?.map_or(u64::MAX, |limits| limits.free_bytes());
-    rules::check_room(&usage, &policy, bytes, files)?;
-    Ok(rules::room(&usage, &policy).min(of_link))
+    let link_bytes = rules::check_upload_link(store, bytes)?.map_or(u64::MAX, |limits| limits.free_bytes());
+    rules::check_quota(&usage, &policy, bytes, files)?;
+    Ok(rules::remaining_quota(&usage, &policy).min(link_bytes))
 }
 
 /// Whether a user may read or write a file now. External services use this to guard their own resources.
@@ -121,31 +129,36 @@ pub fn access(
     mode: AccessMode,
     lock: Option<&LockProof>,
 ) -> Result<AccessDecision, Fault> {
-    let reached = match settle(rules::reach_id(store, user, file_id))? {
-        Ok(reached) => reached,
+    let resolved = match split_rejection(rules::resolve_id(store, user, file_id))? {
+        Ok(resolved) => resolved,
         Err(rejection) => {
             return Ok(AccessDecision { allowed: false, reason: rejection.detail, version: None, fence: Fence(0) });
         }
     };
-    let file = reached.entry.file();
-    let refused = match mode {
+    let file = resolved.entry.file();
+    let denial = match mode {
         AccessMode::Read => None,
-        AccessMode::Write => settle(may_change(store, user, &reached, lock))?.err(),
+        AccessMode::Write => split_rejection(may_change(store, user, &resolved, lock))?.err(),
     };
     Ok(AccessDecision {
-        allowed: refused.is_none(),
-        reason: refused.map_or_else(|| "allowed".to_owned(), |rejection| rejection.detail),
+        allowed: denial.is_none(),
+        reason: denial.map_or_else(|| "allowed".to_owned(), |rejection| rejection.detail),
         version: file.map(|file| file.current.version),
         fence: file.map_or(Fence(0), |file| file.last_fence),
     })
 }
 
-fn may_change(store: &dyn ReadStore, user: UserId, reached: &Reached, lock: Option<&LockProof>) -> Result<(), Stop> {
-    if !reached.may_write() {
+fn may_change(
+    store: &dyn ReadStore,
+    user: UserId,
+    resolved: &ResolvedEntry,
+    lock: Option<&LockProof>,
+) -> Result<(), RuleError> {
+    if !resolved.may_write() {
         let detail = "the user has read-only access: the owner can grant write permission";
         return Err(reject(RejectionKind::Forbidden, detail));
     }
-    rules::check_lock(store, user, reached, Tokens { relied: lock, shown: &[] })
+    rules::check_lock(store, user, resolved, LockTokens { required: lock, presented: &[] })
 }
 
 /// An entry's label, the example feature of the next schema.
@@ -153,6 +166,6 @@ fn may_change(store: &dyn ReadStore, user: UserId, reached: &Reached, lock: Opti
 /// # Errors
 /// When the storage fails.
 #[cfg(feature = "next-schema")]
-pub fn label(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<Option<String>> {
-    settle(crate::command::label_of(store, user, file))
+pub fn label(store: &dyn ReadStore, user: UserId, file: &FileRef) -> QueryResult<Option<String>> {
+    split_rejection(crate::command::label_of(store, user, file))
 }

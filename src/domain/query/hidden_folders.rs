@@ -3,40 +3,45 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry::{Occupied, Vacant};
 
-use super::budget::Budget;
+use super::budget::ReadBudget;
 use crate::iam::PolicyCost;
-use crate::rules::Denials;
+use crate::rules::PolicyDenials;
 use crate::{Fault, FileId, UserId};
 
 /// Loads each policy once, evaluates it once per folder, and charges the page's budget.
 pub(super) struct HiddenFolders<'a> {
-    store: &'a Budget<'a>,
+    store: &'a ReadBudget<'a>,
     user: UserId,
-    buckets: BTreeMap<FileId, Option<Bucket>>,
+    buckets: BTreeMap<FileId, Option<BucketVisibility>>,
 }
 
-struct Bucket {
-    denials: Denials,
+struct BucketVisibility {
+    denials: PolicyDenials,
     cost: PolicyCost,
     /// Whether a folder, or one between it and the top of the page, is hidden.
     hidden: BTreeMap<String, bool>,
 }
 
 impl<'a> HiddenFolders<'a> {
-    pub(super) fn new(store: &'a Budget<'a>, user: UserId) -> Self {
+    pub(super) fn new(store: &'a ReadBudget<'a>, user: UserId) -> Self {
         Self { store, user, buckets: BTreeMap::new() }
     }
 
-    /// Whether the folder at `path` is hidden, or an ancestor with at least `top` components. `top` must be the same in all calls.
+    /// Whether the folder at `path` is hidden, or an ancestor with at least `top` components. `top` must be the same in
+    /// all calls.
     pub(super) fn hides(&mut self, owner: UserId, bucket: FileId, path: &[String], top: usize) -> Result<bool, Fault> {
         let bucket = match self.buckets.entry(bucket) {
             Occupied(known) => known.into_mut(),
             Vacant(slot) => {
-                let denials = Denials::of(self.store, self.user, owner, bucket)?;
-                slot.insert(denials.map(|denials| Bucket { cost: denials.cost(), denials, hidden: BTreeMap::new() }))
+                let denials = PolicyDenials::of(self.store, self.user, owner, bucket)?;
+                slot.insert(denials.map(|denials| BucketVisibility {
+                    cost: denials.cost(),
+                    denials,
+                    hidden: BTreeMap::new(),
+                }))
             }
         };
-        let Some(Bucket { denials, cost, hidden }) = bucket else { return Ok(false) };
+        let Some(BucketVisibility { denials, cost, hidden }) = bucket else { return Ok(false) };
         let (mut evaluated, mut is_hidden) = (Vec::new(), false);
         // The deepest folder comes first, because its searches also decide its ancestors.
         for folder in (top.max(1)..=path.len()).rev().map(|depth| &path[..depth]) {

@@ -1,27 +1,29 @@
 //! Entries as a mount sees them, and advisory locks.
 
-use super::budget::Budget;
-use super::{Asked, MAX_PAGE};
+use super::budget::ReadBudget;
+use super::{MAX_PAGE, QueryResult};
 use crate::posix::{ChildRef, Inode};
 use crate::rows::RangeLock;
-use crate::rules::{self, Receiver};
-use crate::stop::{Stop, require, settle};
+use crate::rule_error::{RuleError, require, split_rejection};
+use crate::rules::{self, ShareRecipient};
 use crate::tables::{self, keys};
 use crate::terms::FileRef;
 use crate::{FileId, ReadStore, RejectionKind, UserId};
 
 /// # Errors
 /// When the storage fails.
-pub fn inode(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<Inode> {
-    settle(rules::reach(store, user, file).and_then(|reached| Ok(reached.entry.inode(store, reached.access)?)))
+pub fn inode(store: &dyn ReadStore, user: UserId, file: &FileRef) -> QueryResult<Inode> {
+    split_rejection(
+        rules::resolve(store, user, file).and_then(|resolved| Ok(resolved.entry.inode(store, resolved.access)?)),
+    )
 }
 
 /// # Errors
 /// When the storage fails.
-pub fn lookup(store: &dyn ReadStore, user: UserId, child: &ChildRef) -> Asked<Inode> {
-    match settle(rules::child_path(store, user, child))? {
+pub fn lookup(store: &dyn ReadStore, user: UserId, child: &ChildRef) -> QueryResult<Inode> {
+    match split_rejection(rules::child_path(store, user, child))? {
         Ok((_, at)) => inode(store, user, &FileRef::Path(at)),
-        Err(refused) => Ok(Err(refused)),
+        Err(rejection) => Ok(Err(rejection)),
     }
 }
 
@@ -36,21 +38,27 @@ pub struct InodePage {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn inodes(store: &dyn ReadStore, user: UserId, directory: FileId, after: &str, limit: usize) -> Asked<InodePage> {
-    settle(page(&Budget::new(store), user, directory, after, limit.clamp(1, MAX_PAGE)))
+pub fn inodes(
+    store: &dyn ReadStore,
+    user: UserId,
+    directory: FileId,
+    after: &str,
+    limit: usize,
+) -> QueryResult<InodePage> {
+    split_rejection(page(&ReadBudget::new(store), user, directory, after, limit.clamp(1, MAX_PAGE)))
 }
 
-fn page(store: &Budget<'_>, user: UserId, id: FileId, after: &str, limit: usize) -> Result<InodePage, Stop> {
-    let reached = rules::listable(store, user, &FileRef::Id(id))?;
-    require(reached.entry.is_directory(), RejectionKind::InvalidRequest, "this is a file, not a directory")?;
-    let (mut page, receiver) = (InodePage::default(), Receiver::new(user));
+fn page(store: &ReadBudget<'_>, user: UserId, id: FileId, after: &str, limit: usize) -> Result<InodePage, RuleError> {
+    let resolved = rules::listable(store, user, &FileRef::Id(id))?;
+    require(resolved.entry.is_directory(), RejectionKind::InvalidRequest, "this is a file, not a directory")?;
+    let (mut page, receiver) = (InodePage::default(), ShareRecipient::new(user));
     for (_, child) in tables::children(store, id, &keys::after(&keys::name(id, after)), limit + 1)? {
         if page.inodes.len() == limit || (store.is_spent() && !page.inodes.is_empty()) {
             page.next = page.inodes.last().map(|last| last.name.clone());
             break;
         }
-        let entry = tables::known_entry(store, child)?;
-        page.inodes.push(entry.inode(store, rules::access_below(store, &receiver, reached.access, &entry)?)?);
+        let entry = tables::require_entry(store, child)?;
+        page.inodes.push(entry.inode(store, rules::access_below(store, &receiver, resolved.access, &entry)?)?);
     }
     Ok(page)
 }
@@ -64,7 +72,7 @@ pub fn conflicting_lock(
     user: UserId,
     file: FileId,
     wanted: &RangeLock,
-) -> Asked<Option<RangeLock>> {
+) -> QueryResult<Option<RangeLock>> {
     let find = |_| Ok(tables::range_locks(store, file)?.into_iter().find(|lock| lock.conflicts_with(wanted)));
-    settle(rules::reach_id(store, user, file).and_then(find))
+    split_rejection(rules::resolve_id(store, user, file).and_then(find))
 }

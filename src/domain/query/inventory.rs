@@ -4,9 +4,9 @@
 //! report arrives, so it includes everything that was committed before the listing. A copy committed later looks
 //! missing, so the server is asked again before the copy is treated as lost.
 
-use super::Asked;
+use super::QueryResult;
 use crate::rows::Server;
-use crate::stop::{Stop, reject, settle};
+use crate::rule_error::{RuleError, reject, split_rejection};
 use crate::tables;
 use crate::{BlobId, CopyAt, CopyId, CopySum, Epoch, Fault, ReadStore, RejectionKind, Replica, ServerId};
 
@@ -15,14 +15,14 @@ const MAX_SUMMED: usize = 100_000;
 
 /// One blob in a file server's inventory report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct ReportedBlob {
     pub blob_id: BlobId,
     /// `None` if the copy is too damaged to identify.
-    pub copy: Option<HeldCopy>,
+    pub copy: Option<ReportedCopy>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HeldCopy {
+pub struct ReportedCopy {
     pub copy_id: CopyId,
     /// Measured by the file server's clock.
     pub age_ms: u64,
@@ -30,7 +30,7 @@ pub struct HeldCopy {
 
 /// The id and epoch that a reporting file server claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reporter {
+pub struct InventoryReporter {
     pub server_id: ServerId,
     pub epoch: Epoch,
 }
@@ -50,7 +50,7 @@ impl BlobRange {
 
 /// The orphaned and damaged copies found in a report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Surplus {
+pub struct SurplusCopies {
     /// Copies that no extent references on this server, and that no commit is about to. Their blob may be referenced on
     /// other servers.
     pub orphans: Vec<CopyAt>,
@@ -60,7 +60,7 @@ pub struct Surplus {
 
 /// Copies that the index records but the report lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Missing {
+pub struct MissingCopies {
     pub copies: Vec<CopyAt>,
     /// The blob after which the comparison continues; `None` at the end of the range.
     pub next: Option<BlobId>,
@@ -71,55 +71,73 @@ pub struct Missing {
 ///
 /// # Errors
 /// As [`surplus`].
-pub fn agrees(store: &dyn ReadStore, reporter: Reporter, range: BlobRange, held: CopySum) -> Asked<bool> {
-    settle(adds_up(store, reporter, range, held))
+pub fn inventory_matches(
+    store: &dyn ReadStore,
+    reporter: InventoryReporter,
+    range: BlobRange,
+    reported: CopySum,
+) -> QueryResult<bool> {
+    split_rejection(sum_matches(store, reporter, range, reported))
 }
 
-fn adds_up(store: &dyn ReadStore, reporter: Reporter, range: BlobRange, held: CopySum) -> Result<bool, Stop> {
+fn sum_matches(
+    store: &dyn ReadStore,
+    reporter: InventoryReporter,
+    range: BlobRange,
+    reported: CopySum,
+) -> Result<bool, RuleError> {
     let server_id = reporting_server(store, reporter)?.server_id;
     // One row more than reported is enough to make the sums differ.
-    let limit = usize::try_from(held.copies).unwrap_or(usize::MAX).saturating_add(1).min(MAX_SUMMED);
-    let mut named = CopySum::default();
+    let limit = usize::try_from(reported.copies).unwrap_or(usize::MAX).saturating_add(1).min(MAX_SUMMED);
+    let mut recorded = CopySum::default();
     for (blob_id, placement) in tables::placements_after(store, server_id, range.after, limit)? {
         if !range.contains(blob_id) {
             break;
         }
-        named.add(blob_id, placement.copy_id);
+        recorded.add(blob_id, placement.copy_id);
     }
     // Garbage rows stay for a while after the copy is deleted.
     for (copy, row) in tables::garbage_within(store, server_id, range.after, range.through, MAX_SUMMED)? {
         if row.deleted_at.is_none() {
-            named.add(copy.blob_id, copy.copy_id);
+            recorded.add(copy.blob_id, copy.copy_id);
         }
     }
-    Ok(named == held)
+    Ok(recorded == reported)
 }
 
 /// Finds the orphaned and damaged copies in `reported`, which is in ascending order.
 ///
 /// # Errors
 /// When the storage fails. A server that is not known, not up, or has another epoch is refused.
-pub fn surplus(store: &dyn ReadStore, reporter: Reporter, held: &[Held]) -> Asked<Surplus> {
-    settle(find_surplus(store, reporter, held))
+pub fn surplus(
+    store: &dyn ReadStore,
+    reporter: InventoryReporter,
+    reported: &[ReportedBlob],
+) -> QueryResult<SurplusCopies> {
+    split_rejection(find_surplus(store, reporter, reported))
 }
 
-fn find_surplus(store: &dyn ReadStore, reporter: Reporter, held: &[Held]) -> Result<Surplus, Stop> {
+fn find_surplus(
+    store: &dyn ReadStore,
+    reporter: InventoryReporter,
+    reported: &[ReportedBlob],
+) -> Result<SurplusCopies, RuleError> {
     let server = reporting_server(store, reporter)?;
     let grace_ms = tables::policy(store)?.garbage_grace_ms;
-    let mut surplus = Surplus::default();
-    for item in held {
+    let mut surplus = SurplusCopies::default();
+    for item in reported {
         let at = |copy_id| CopyAt { server_id: reporter.server_id, blob_id: item.blob_id, copy_id };
-        let named = named_copy(store, reporter.server_id, item.blob_id)?;
-        let orphan = match (item.copy, named) {
+        let recorded = recorded_copy(store, reporter.server_id, item.blob_id)?;
+        let orphan = match (item.copy, recorded) {
             // A copy other than the recorded one was left by a repair whose commit was lost, and may be the only good
             // one. The next repair adopts it, or drops the server from the extent.
             (Some(_), Some(_)) => None,
             // A copy of a written-off extent is adopted without delay.
-            (Some(held), None) if tables::lost_blob(store, item.blob_id)?.is_some() => Some(held.copy_id),
-            (Some(held), None) => (held.age_ms >= grace_ms).then_some(held.copy_id),
-            (None, Some(named)) => {
-                if is_sound(&server, &named) {
-                    surplus.damaged.push(at(named.copy_id));
+            (Some(reported), None) if tables::lost_blob(store, item.blob_id)?.is_some() => Some(reported.copy_id),
+            (Some(reported), None) => (reported.age_ms >= grace_ms).then_some(reported.copy_id),
+            (None, Some(recorded)) => {
+                if is_presumed_good(&server, &recorded) {
+                    surplus.damaged.push(at(recorded.copy_id));
                 }
                 None
             }
@@ -143,48 +161,49 @@ fn find_surplus(store: &dyn ReadStore, reporter: Reporter, held: &[Held]) -> Res
 /// As [`surplus`].
 pub fn missing(
     store: &dyn ReadStore,
-    reporter: Reporter,
+    reporter: InventoryReporter,
     range: BlobRange,
-    held: &[Held],
+    reported: &[ReportedBlob],
     limit: usize,
-) -> Asked<Missing> {
-    settle(find_missing(store, reporter, range, held, limit))
+) -> QueryResult<MissingCopies> {
+    split_rejection(find_missing(store, reporter, range, reported, limit))
 }
 
 fn find_missing(
     store: &dyn ReadStore,
-    reporter: Reporter,
+    reporter: InventoryReporter,
     range: BlobRange,
-    held: &[Held],
+    reported: &[ReportedBlob],
     limit: usize,
-) -> Result<Missing, Stop> {
+) -> Result<MissingCopies, RuleError> {
     let server = reporting_server(store, reporter)?;
     let rows = tables::placements_after(store, reporter.server_id, range.after, limit)?;
-    let cut_short = rows.len() == limit;
+    let is_truncated = rows.len() == limit;
     let last = rows.last().map(|(blob, _)| *blob);
-    let mut missing = Missing { next: last.filter(|_| cut_short), ..Missing::default() };
+    let mut missing = MissingCopies { next: last.filter(|_| is_truncated), ..MissingCopies::default() };
     for (blob_id, _) in rows {
         if !range.contains(blob_id) {
             missing.next = None;
             break;
         }
-        let Some(named) = named_copy(store, reporter.server_id, blob_id)? else { continue };
-        let there = held.binary_search_by_key(&blob_id, |item| item.blob_id).ok().map(|at| held[at].copy);
-        let lost = match there {
+        let Some(recorded) = recorded_copy(store, reporter.server_id, blob_id)? else { continue };
+        let reported_copy =
+            reported.binary_search_by_key(&blob_id, |item| item.blob_id).ok().map(|at| reported[at].copy);
+        let lost = match reported_copy {
             None => true,
-            Some(Some(copy)) => copy.copy_id != named.copy_id,
+            Some(Some(copy)) => copy.copy_id != recorded.copy_id,
             // The copy is damaged, so the server need not be asked again.
             Some(None) => false,
         };
-        if lost && is_sound(&server, &named) {
-            missing.copies.push(CopyAt { server_id: reporter.server_id, blob_id, copy_id: named.copy_id });
+        if lost && is_presumed_good(&server, &recorded) {
+            missing.copies.push(CopyAt { server_id: reporter.server_id, blob_id, copy_id: recorded.copy_id });
         }
     }
     Ok(missing)
 }
 
-fn reporting_server(store: &dyn ReadStore, reporter: Reporter) -> Result<Server, Stop> {
-    let Reporter { server_id, epoch } = reporter;
+fn reporting_server(store: &dyn ReadStore, reporter: InventoryReporter) -> Result<Server, RuleError> {
+    let InventoryReporter { server_id, epoch } = reporter;
     tables::server(store, server_id)?.filter(|server| server.serves(epoch)).ok_or_else(|| {
         reject(
             RejectionKind::VersionConflict,
@@ -196,7 +215,7 @@ fn reporting_server(store: &dyn ReadStore, reporter: Reporter) -> Result<Server,
 }
 
 /// The copy of a blob that the index records on a server.
-fn named_copy(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<Option<Replica>, Fault> {
+fn recorded_copy(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<Option<Replica>, Fault> {
     let Some(placement) = tables::placement(store, server, blob)? else { return Ok(None) };
     let extent = tables::extent(store, placement.at)?.filter(|extent| extent.blob_id == blob);
     let replicas = extent.map(|extent| extent.replicas).unwrap_or_default();
@@ -204,6 +223,6 @@ fn named_copy(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<O
 }
 
 /// Whether the copy counts, now or once the server confirms its copies. Only the loss of such a copy needs reporting.
-fn is_sound(server: &Server, replica: &Replica) -> bool {
+fn is_presumed_good(server: &Server, replica: &Replica) -> bool {
     server.counts(replica) || server.is_in_doubt(replica)
 }

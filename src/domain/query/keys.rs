@@ -1,15 +1,15 @@
 //! Looks up access keys for authentication, and lists a user's keys.
 
 use super::MAX_PAGE;
-use crate::rows::{LinkTerms, ProgramKey};
-use crate::rules::{self, BulkAccess, Describer};
-use crate::stop::settle;
-use crate::{AccessKey, ClusterTime, Fault, FileId, FilePath, ReadStore, Scope, UserId, WallTime, tables};
+use crate::rows::{AccessKeyRow, LinkTerms};
+use crate::rule_error::split_rejection;
+use crate::rules::{self, BulkAccess, EntryDescriber};
+use crate::{AccessKey, AccessScope, ClusterTime, Fault, FileId, FilePath, ReadStore, UserId, WallTime, tables};
 
 /// An access key that is currently valid. The node must still verify the caller's secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StandingKey {
-    pub scope: Scope,
+pub struct ValidAccessKey {
+    pub scope: AccessScope,
     /// The name of the key's user.
     pub username: String,
     pub sealed: Vec<u8>,
@@ -26,10 +26,10 @@ pub struct StandingKey {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn access_key(store: &dyn ReadStore, key: AccessKey, floor: ClusterTime) -> Result<Option<StandingKey>, Fault> {
+pub fn access_key(store: &dyn ReadStore, key: AccessKey, floor: ClusterTime) -> Result<Option<ValidAccessKey>, Fault> {
     let now = floor.max(tables::cluster_time(store)?);
-    let Ok((row, user)) = settle(rules::standing_key(store, key, now))? else { return Ok(None) };
-    Ok(Some(StandingKey {
+    let Ok((row, user)) = split_rejection(rules::valid_key(store, key, now))? else { return Ok(None) };
+    Ok(Some(ValidAccessKey {
         scope: rules::scope_of(key, &row),
         username: user.username,
         sealed: row.sealed,
@@ -42,9 +42,9 @@ pub fn access_key(store: &dyn ReadStore, key: AccessKey, floor: ClusterTime) -> 
 
 /// An access key as its user sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyStat {
+pub struct AccessKeyStat {
     pub access_key: AccessKey,
-    pub row: ProgramKey,
+    pub row: AccessKeyRow,
     /// The owner's name and the path of the entry that the key is bound to. `None` if the key is unbound or its user
     /// cannot access that entry.
     pub place: Option<(String, FilePath)>,
@@ -54,22 +54,26 @@ pub struct KeyStat {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn access_keys(store: &dyn ReadStore, user: UserId, floor: ClusterTime) -> Result<Vec<KeyStat>, Fault> {
+pub fn access_keys(store: &dyn ReadStore, user: UserId, floor: ClusterTime) -> Result<Vec<AccessKeyStat>, Fault> {
     let now = floor.max(tables::cluster_time(store)?);
-    let (mut names, mut access) = (Describer::new(store), BulkAccess::default());
+    let (mut describer, mut access) = (EntryDescriber::new(store), BulkAccess::default());
     let mut found = Vec::new();
     for access_key in tables::keys_of(store, user, MAX_PAGE)? {
-        let Ok((row, _)) = settle(rules::standing_key(store, access_key, now))? else { continue };
-        let place = row.bound_to.map(|entry| place(store, &mut names, &mut access, user, entry)).transpose()?.flatten();
-        found.push(KeyStat { access_key, row, place });
+        let Ok((row, _)) = split_rejection(rules::valid_key(store, access_key, now))? else { continue };
+        let place = row
+            .bound_to
+            .map(|entry| bound_location(store, &mut describer, &mut access, user, entry))
+            .transpose()?
+            .flatten();
+        found.push(AccessKeyStat { access_key, row, place });
     }
     found.sort_by_key(|key| std::cmp::Reverse((key.row.wall_created_at, key.access_key)));
     Ok(found)
 }
 
-fn place(
+fn bound_location(
     store: &dyn ReadStore,
-    names: &mut Describer<'_>,
+    describer: &mut EntryDescriber<'_>,
     access: &mut BulkAccess,
     user: UserId,
     entry: FileId,
@@ -80,6 +84,6 @@ fn place(
     if entry.owner != user && access.allowance.is_spent(store)? {
         return Ok(None);
     }
-    let Some(reached) = access.reach(store, user, &entry)? else { return Ok(None) };
-    Ok(Some((names.username(reached.entry.owner)?, reached.path)))
+    let Some(resolved) = access.resolve(store, user, &entry)? else { return Ok(None) };
+    Ok(Some((describer.username(resolved.entry.owner)?, resolved.path)))
 }

@@ -4,23 +4,25 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use super::Asked;
+use super::QueryResult;
 use crate::command::ApplyLifecycle;
 use crate::path::MAX_COMPONENTS;
 use crate::record::Record;
 use crate::rows::{
-    Entry, Expired, File, Lifecycle, LifecycleCursor, LifecycleDay, ScanLevel, ScanPosition, Upload, VersionId,
+    Entry, ExpiredItem, File, Lifecycle, LifecycleCursor, LifecycleDay, LifecycleScanPosition, ScanLevel, Upload,
+    VersionId,
 };
-use crate::rules::{self, Clocks, Enforcement};
+use crate::rule_error::{RuleError, reject, split_rejection};
+use crate::rules::{self, ClockReadings, LifecycleEvaluator};
 use crate::simulation::tuned_count;
-use crate::stop::{Stop, reject, settle};
 use crate::tables::{self, keys};
 use crate::terms::FileRef;
 use crate::{ClusterTime, Fault, FileId, ReadStore, RejectionKind, Table, UserId, WallTime, safe_mode};
 
 /// Items per command. Reads wait while a command applies; this is the size at which `Reap` does not disturb them.
 const STEP_ITEMS: usize = 40;
-/// Names, versions and uploads that a step of the job examines. It exceeds the depth of any path, so every step advances.
+/// Names, versions and uploads that a step of the job examines. It exceeds the depth of any path, so every step
+/// advances.
 const STEP_READS: usize = 500;
 const PREVIEW_ITEMS: usize = 500;
 const PREVIEW_READS: usize = 5000;
@@ -61,7 +63,7 @@ impl LifecycleAction {
 
 /// An object, version or upload that a rule makes due.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Due {
+pub struct DueLifecycleItem {
     pub key: String,
     pub action: LifecycleAction,
     /// `None` for a folder object or an upload.
@@ -69,13 +71,13 @@ pub struct Due {
     pub size: u64,
     /// The rule's id.
     pub rule: String,
-    item: Expired,
+    item: ExpiredItem,
 }
 
 /// A page of a dry run. It may be empty and still have a successor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LifecyclePreview {
-    pub due: Vec<Due>,
+    pub due: Vec<DueLifecycleItem>,
     pub next: Option<String>,
 }
 
@@ -118,8 +120,8 @@ pub fn lifecycle_work(store: &dyn ReadStore, time: LifecycleTime) -> Result<Life
     Ok(work)
 }
 
-/// The next step of a pass, which starts at `from.cursor`, as the command that carries it out. `None` if the bucket is in the
-/// trash or its settings have changed.
+/// The next step of a pass, which starts at `from.cursor`, as the command that carries it out. `None` if the bucket is
+/// in the trash or its settings have changed.
 ///
 /// # Errors
 /// When the storage fails.
@@ -130,9 +132,10 @@ pub fn lifecycle_step(
 ) -> Result<Option<ApplyLifecycle>, Fault> {
     let LifecycleBucket { bucket, revision, cursor } = from;
     let Some(entry) = rules::lifecycle_bucket(store, *bucket, *revision)? else { return Ok(None) };
-    let rules = Enforcement::new(store, entry, None, time.day, Clocks { now: time.now, wall: time.wall })?;
+    let rules =
+        LifecycleEvaluator::new(store, entry, None, time.day, ClockReadings { now: time.now, wall: time.wall })?;
     let items = tuned_count("lifecycle step", STEP_ITEMS, 1..=4);
-    let (due, next) = Scan::run(store, &rules, cursor.as_ref(), items, STEP_READS)?;
+    let (due, next) = LifecycleScan::run(store, &rules, cursor.as_ref(), items, STEP_READS)?;
     let due = due.iter().map(|due| due.item).collect();
     Ok(Some(ApplyLifecycle { bucket: *bucket, revision: *revision, day: time.day, due, next }))
 }
@@ -148,21 +151,22 @@ pub fn lifecycle_preview(
     unsaved: Option<Lifecycle>,
     cursor: Option<&str>,
     time: LifecycleTime,
-) -> Asked<LifecyclePreview> {
-    let preview = || -> Result<LifecyclePreview, Stop> {
-        let reached = rules::own_bucket(store, user, bucket)?;
-        rules::denied_operations::check_lifecycle_preview(store, user, &reached)?;
-        let entry = reached.entry;
+) -> QueryResult<LifecyclePreview> {
+    let preview = || -> Result<LifecyclePreview, RuleError> {
+        let resolved = rules::own_bucket(store, user, bucket)?;
+        rules::denied_operations::check_lifecycle_preview(store, user, &resolved)?;
+        let entry = resolved.entry;
         unsaved.as_ref().map_or(Ok(()), rules::check_lifecycle)?;
         let cursor = cursor.map(read_cursor).transpose()?;
-        let rules = Enforcement::new(store, entry, unsaved, time.day, Clocks { now: time.now, wall: time.wall })?;
-        let (due, next) = Scan::run(store, &rules, cursor.as_ref(), PREVIEW_ITEMS, PREVIEW_READS)?;
+        let rules =
+            LifecycleEvaluator::new(store, entry, unsaved, time.day, ClockReadings { now: time.now, wall: time.wall })?;
+        let (due, next) = LifecycleScan::run(store, &rules, cursor.as_ref(), PREVIEW_ITEMS, PREVIEW_READS)?;
         Ok(LifecyclePreview { due, next: next.map(|next| URL_SAFE_NO_PAD.encode(next.to_bytes())) })
     };
-    settle(preview())
+    split_rejection(preview())
 }
 
-fn read_cursor(text: &str) -> Result<LifecycleCursor, Stop> {
+fn read_cursor(text: &str) -> Result<LifecycleCursor, RuleError> {
     let bytes = (text.len() <= MAX_CURSOR_BYTES).then(|| URL_SAFE_NO_PAD.decode(text).ok()).flatten();
     let cursor = bytes.and_then(|bytes| LifecycleCursor::from_bytes(&bytes).ok());
     cursor.ok_or_else(|| reject(RejectionKind::InvalidRequest, "the cursor is not valid: start again without it"))
@@ -170,28 +174,29 @@ fn read_cursor(text: &str) -> Result<LifecycleCursor, Stop> {
 
 /// One step. Its methods return whether they have finished their part; if not, `next` says where they stopped.
 ///
-/// A cursor only selects among the entries that the walk reaches from the bucket, so a stale or forged one leads nowhere else.
-struct Scan<'a> {
+/// A cursor only selects among the entries that the walk reaches from the bucket, so a stale or forged one leads
+/// nowhere else.
+struct LifecycleScan<'a> {
     store: &'a dyn ReadStore,
-    rules: &'a Enforcement,
-    within: Option<ScanPosition>,
+    rules: &'a LifecycleEvaluator,
+    within: Option<LifecycleScanPosition>,
     /// The move times of the entry that is being examined, and of the directories above it.
     moves: Vec<WallTime>,
-    due: Vec<Due>,
+    due: Vec<DueLifecycleItem>,
     /// A step may exceed this by the current version of its last file, and by that file's folder.
     max_items: usize,
     reads_left: usize,
     next: LifecycleCursor,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> LifecycleScan<'a> {
     fn run(
         store: &'a dyn ReadStore,
-        rules: &'a Enforcement,
+        rules: &'a LifecycleEvaluator,
         from: Option<&LifecycleCursor>,
         max_items: usize,
         reads_left: usize,
-    ) -> Result<(Vec<Due>, Option<LifecycleCursor>), Fault> {
+    ) -> Result<(Vec<DueLifecycleItem>, Option<LifecycleCursor>), Fault> {
         let within = from.and_then(|from| from.within);
         let moves = Vec::from_iter(rules.bucket.moved_at);
         let mut scan =
@@ -205,7 +210,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Accounts for one more row, unless the step is over.
-    fn goes_on(&mut self) -> bool {
+    fn charge_row(&mut self) -> bool {
         self.reads_left = self.reads_left.saturating_sub(1);
         self.reads_left > 0 && self.due.len() < self.max_items
     }
@@ -219,7 +224,7 @@ impl<'a> Scan<'a> {
             let names = tables::children_with_deleted(self.store, directory, &from, PAGE)?;
             let is_last = names.len() < PAGE;
             for (name_key, id) in names {
-                if !self.goes_on() || (self.may_concern(prefix, &name_key) && !self.entry(id, prefix, deeper)?) {
+                if !self.charge_row() || (self.may_concern(prefix, &name_key) && !self.entry(id, prefix, deeper)?) {
                     self.next.levels.push(ScanLevel { directory, from: name_key });
                     return Ok(false);
                 }
@@ -259,8 +264,8 @@ impl<'a> Scan<'a> {
             return Ok(false);
         }
         if let Some(rule) = self.rules.folder(self.store, &key, &self.moves, entry)? {
-            let (action, item) = (LifecycleAction::Expire, Expired::Folder { file_id: id });
-            self.due.push(Due { key, action, version: None, size: 0, rule: rule.id.clone(), item });
+            let (action, item) = (LifecycleAction::Expire, ExpiredItem::Folder { file_id: id });
+            self.due.push(DueLifecycleItem { key, action, version: None, size: 0, rule: rule.id.clone(), item });
         }
         Ok(true)
     }
@@ -271,13 +276,13 @@ impl<'a> Scan<'a> {
         }
         if let Some(rule) = self.rules.current(&key, &self.moves, entry, file) {
             let (file_id, current) = (entry.file_id, &file.current);
-            self.due.push(Due {
+            self.due.push(DueLifecycleItem {
                 key,
                 action: if current.marker { LifecycleAction::RemoveMarker } else { LifecycleAction::Expire },
                 version: Some(file.id_of(file_id, current.version)),
                 size: current.size,
                 rule: rule.id.clone(),
-                item: Expired::Current { file_id, version: current.version },
+                item: ExpiredItem::Current { file_id, version: current.version },
             });
         }
         Ok(true)
@@ -286,7 +291,7 @@ impl<'a> Scan<'a> {
     /// Examines the older versions, newest first.
     fn noncurrent(&mut self, key: &str, entry: &Entry, file: &File) -> Result<bool, Fault> {
         let (file_id, current) = (entry.file_id, file.current.version);
-        let start = ScanPosition { file_id, below: current, successor: current };
+        let start = LifecycleScanPosition { file_id, below: current, successor: current };
         let mut at = self.within.filter(|within| within.file_id == file_id).unwrap_or(start);
         let mut superseded_at = rules::written_at(self.store, entry, at.successor)?.unwrap_or_else(|| {
             at.successor = current;
@@ -297,19 +302,19 @@ impl<'a> Scan<'a> {
         loop {
             let versions = tables::versions_below(self.store, file_id, at.below, PAGE)?;
             for old in &versions {
-                if !self.goes_on() {
+                if !self.charge_row() {
                     self.next.within = Some(at);
                     return Ok(false);
                 }
                 let version = old.file.version;
                 match self.rules.noncurrent(key, &self.moves, &old.file, superseded_at, &newest) {
-                    Some(rule) => self.due.push(Due {
+                    Some(rule) => self.due.push(DueLifecycleItem {
                         key: key.to_owned(),
                         action: LifecycleAction::ExpireNoncurrent,
                         version: Some(file.id_of(file_id, version)),
                         size: old.file.size,
                         rule: rule.id.clone(),
-                        item: Expired::Noncurrent { file_id, version, successor: at.successor },
+                        item: ExpiredItem::Noncurrent { file_id, version, successor: at.successor },
                     }),
                     None => (at.successor, superseded_at) = (version, old.made_at),
                 }
@@ -328,16 +333,16 @@ impl<'a> Scan<'a> {
             let rows = self.store.scan(Table::Uploads, &from, None, PAGE)?;
             let is_last = rows.len() < PAGE;
             for (row_key, value) in rows {
-                if !self.goes_on() {
+                if !self.charge_row() {
                     self.next.upload = row_key;
                     return Ok(false);
                 }
                 let (user, upload_id) = keys::read_upload(&row_key, Table::Uploads)?;
                 let upload = Upload::from_bytes(&value)?;
                 if let Some((key, rule)) = self.rules.upload(self.store, user, &upload)? {
-                    let (action, item) = (LifecycleAction::AbortUpload, Expired::Upload { user, upload_id });
+                    let (action, item) = (LifecycleAction::AbortUpload, ExpiredItem::Upload { user, upload_id });
                     let size = upload.parts.map_or(0, |parts| parts.bytes);
-                    self.due.push(Due { key, action, version: None, size, rule: rule.id.clone(), item });
+                    self.due.push(DueLifecycleItem { key, action, version: None, size, rule: rule.id.clone(), item });
                 }
                 from = keys::after(&row_key);
             }
@@ -348,7 +353,8 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// A bucket's rules, for the expiry dates that responses announce. The caller must have authorised access to the object.
+/// A bucket's rules, for the expiry dates that responses announce. The caller must have authorised access to the
+/// object.
 ///
 /// # Errors
 /// When the storage fails.

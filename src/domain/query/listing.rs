@@ -1,10 +1,10 @@
 //! One directory's children.
 
-use super::budget::Budget;
-use super::cursor::{Cursor, Paged};
-use super::{Asked, MAX_PAGE, Page};
-use crate::rules::{self, Describer, Receiver};
-use crate::stop::{Stop, require, settle};
+use super::budget::ReadBudget;
+use super::cursor::{CursorKind, PageCursor};
+use super::{MAX_PAGE, QueryResult, StatPage};
+use crate::rule_error::{RuleError, require, split_rejection};
+use crate::rules::{self, EntryDescriber, ShareRecipient};
 use crate::tables::keys;
 use crate::terms::FileRef;
 use crate::{FilePath, ReadStore, RejectionKind, UserId, tables};
@@ -19,30 +19,30 @@ pub fn list(
     directory: &FileRef,
     cursor: Option<&str>,
     limit: usize,
-) -> Asked<Page> {
-    settle(list_page(&Budget::new(store), user, directory, cursor, limit.clamp(1, MAX_PAGE)))
+) -> QueryResult<StatPage> {
+    split_rejection(list_page(&ReadBudget::new(store), user, directory, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
 fn list_page(
-    store: &Budget<'_>,
+    store: &ReadBudget<'_>,
     user: UserId,
     directory: &FileRef,
     cursor: Option<&str>,
     limit: usize,
-) -> Result<Page, Stop> {
-    let cursor = Cursor::read(Paged::Children, cursor)?;
-    let (reached, passed) = rules::reach_or_pass(store, user, directory)?;
-    if let Some(next) = passed {
-        let mut page = Page::default();
+) -> Result<StatPage, RuleError> {
+    let cursor = PageCursor::read(CursorKind::Children, cursor)?;
+    let (resolved, only_child) = rules::resolve_or_scope_ancestor(store, user, directory)?;
+    if let Some(next) = only_child {
+        let mut page = StatPage::default();
         if cursor.after.is_empty() {
-            let (next, _) = rules::reach_or_pass(store, user, &FileRef::Id(next))?;
-            page.stats.push(Describer::new(store).stat(&next.entry, next.path, next.access)?);
+            let (next, _) = rules::resolve_or_scope_ancestor(store, user, &FileRef::Id(next))?;
+            page.stats.push(EntryDescriber::new(store).stat(&next.entry, next.path, next.access)?);
         }
         return Ok(page);
     }
-    let id = reached.entry.file_id;
+    let id = resolved.entry.file_id;
     require(
-        reached.entry.is_directory(),
+        resolved.entry.is_directory(),
         RejectionKind::InvalidRequest,
         "this is a file, not a directory: list its parent directory instead",
     )?;
@@ -51,9 +51,9 @@ fn list_page(
     let mut more = children.len() > limit;
     children.truncate(limit);
 
-    let mut page = Page::default();
-    let mut describer = Describer::new(store);
-    let (mut last, receiver) = (None, Receiver::new(user));
+    let mut page = StatPage::default();
+    let mut describer = EntryDescriber::new(store);
+    let (mut last, recipient) = (None, ShareRecipient::new(user));
     for (name, child) in children {
         if store.is_spent() && last.is_some() {
             more = true;
@@ -61,15 +61,15 @@ fn list_page(
         }
         last = Some(name.clone());
         let Some(entry) = tables::entry(store, child)? else { continue };
-        let access = rules::access_below(store, &receiver, reached.access, &entry)?;
-        let mut components = reached.path.components().to_vec();
+        let access = rules::access_below(store, &recipient, resolved.access, &entry)?;
+        let mut components = resolved.path.components().to_vec();
         components.push(name);
         // Listings omit entries whose path exceeds the limits.
         let Some(path) = FilePath::from_components(components) else { continue };
         page.stats.push(describer.stat(&entry, path, access)?);
     }
     if let Some(name) = last.filter(|_| more) {
-        page.next = Some(Cursor::new(Paged::Children, 0, vec![name]).write());
+        page.next = Some(PageCursor::new(CursorKind::Children, 0, vec![name]).write());
     }
     Ok(page)
 }

@@ -1,12 +1,12 @@
 //! Queries for the locks that a user holds and the locks that cover a path.
 
-use super::budget::Budget;
-use super::cursor::{Cursor, Paged};
-use super::{Asked, HeldLock, LockPage, MAX_PAGE};
+use super::budget::ReadBudget;
+use super::cursor::{CursorKind, PageCursor};
+use super::{HeldLockStat, LockPage, MAX_PAGE, QueryResult};
 use crate::response::LockStat;
 use crate::rows::Entry;
-use crate::rules::{self, BulkAccess, Describer, Found};
-use crate::stop::{Stop, settle};
+use crate::rule_error::{RuleError, split_rejection};
+use crate::rules::{self, BulkAccess, EntryDescriber, PathLookup};
 use crate::terms::{Etag, LockProof, PathRef};
 use crate::{Depth, Fault, Fence, FileId, FilePath, ReadStore, UserId, tables};
 
@@ -15,15 +15,15 @@ use crate::{Depth, Fault, Fence, FileId, FilePath, ReadStore, UserId, tables};
 ///
 /// # Errors
 /// When the storage fails.
-pub fn locks(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Asked<LockPage> {
-    settle(locks_page(&Budget::new(store), user, cursor, limit.clamp(1, MAX_PAGE)))
+pub fn locks(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> QueryResult<LockPage> {
+    split_rejection(locks_page(&ReadBudget::new(store), user, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
-fn locks_page(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usize) -> Result<LockPage, Stop> {
-    let cursor = Cursor::read(Paged::Locks, cursor)?;
+fn locks_page(store: &ReadBudget<'_>, user: UserId, cursor: Option<&str>, limit: usize) -> Result<LockPage, RuleError> {
+    let cursor = PageCursor::read(CursorKind::Locks, cursor)?;
     let mut held = tables::locks_of(store, user, Fence(cursor.from), limit + 1)?;
     let mut page = LockPage::default();
-    let from = |fence: Fence| Some(Cursor::new(Paged::Locks, fence.0, Vec::new()).write());
+    let from = |fence: Fence| Some(PageCursor::new(CursorKind::Locks, fence.0, Vec::new()).write());
     if held.len() > limit {
         page.next = held.pop().and_then(|(fence, _)| from(fence));
     }
@@ -33,12 +33,12 @@ fn locks_page(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usi
             page.next = from(fence);
             break;
         }
-        let Ok(reached) = settle(rules::reach_id(store, user, file_id))? else { continue };
-        let Some(lock) = rules::standing_locks(store, &reached.entry)?.into_iter().find(|lock| lock.fence == fence)
+        let Ok(resolved) = split_rejection(rules::resolve_id(store, user, file_id))? else { continue };
+        let Some(lock) = rules::active_locks(store, &resolved.entry)?.into_iter().find(|lock| lock.fence == fence)
         else {
             continue;
         };
-        page.locks.push(HeldLock { file_id, path: reached.path, fence, expires_at: lock.wall_expires_at });
+        page.locks.push(HeldLockStat { file_id, path: resolved.path, fence, expires_at: lock.wall_expires_at });
     }
     Ok(page)
 }
@@ -47,23 +47,23 @@ fn locks_page(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usi
 ///
 /// # Errors
 /// When the storage fails.
-pub fn held_tokens(store: &dyn ReadStore, user: UserId, tokens: &[LockProof]) -> Asked<Vec<LockProof>> {
-    settle(rules::check_shown(tokens).and_then(|()| rules::held_tokens(store, user, tokens)))
+pub fn held_tokens(store: &dyn ReadStore, user: UserId, tokens: &[LockProof]) -> QueryResult<Vec<LockProof>> {
+    split_rejection(rules::check_token_count(tokens).and_then(|()| rules::held_tokens(store, user, tokens)))
 }
 
 /// The ETag and the locks at a path, which need not exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct PathLockState {
     /// The ETag of the file at the path, if any.
     pub etag: Option<Etag>,
     /// The nearest lock that blocks other writers: a lock on the entry, or a depth-infinity lock on an ancestor.
-    pub lock: Option<StandingLock>,
+    pub lock: Option<ActiveLock>,
     /// All such locks, nearest first. Several are possible only if they are shared.
-    pub locks: Vec<StandingLock>,
+    pub locks: Vec<ActiveLock>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StandingLock {
+pub struct ActiveLock {
     pub lock: LockStat,
     /// The values that the lock's token must match.
     pub proof: LockProof,
@@ -73,14 +73,14 @@ pub struct StandingLock {
 
 /// # Errors
 /// When the storage fails.
-pub fn standing(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Asked<Standing> {
-    settle(standing_at(store, user, at))
+pub fn lock_state(store: &dyn ReadStore, user: UserId, at: &PathRef) -> QueryResult<PathLockState> {
+    split_rejection(find_lock_state(store, user, at))
 }
 
-fn standing_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Standing, Stop> {
-    let (entry, above) = match rules::look(store, user, at)? {
-        Found::Entry(reached) => (Some(reached.entry), reached.above),
-        Found::Nothing(spot) => (None, spot.above.into_iter().rev().collect()),
+fn find_lock_state(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<PathLockState, RuleError> {
+    let (entry, ancestors) = match rules::lookup_path(store, user, at)? {
+        PathLookup::Entry(resolved) => (Some(resolved.entry), resolved.ancestors),
+        PathLookup::Vacant(vacant) => (None, vacant.ancestors.into_iter().rev().collect()),
     };
     let etag = entry.as_ref().and_then(|entry| {
         let file = entry.file()?;
@@ -90,21 +90,21 @@ fn standing_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Stan
         Some(entry) => locks_on(store, &mut BulkAccess::default(), entry, &at.path)?,
         None => Vec::new(),
     };
-    locks.extend(deep_locks(store, &above, &at.path)?);
-    Ok(Standing { etag, lock: locks.first().cloned(), locks })
+    locks.extend(deep_locks(store, &ancestors, &at.path)?);
+    Ok(PathLockState { etag, lock: locks.first().cloned(), locks })
 }
 
 /// The depth-infinity locks on `ancestors`, which begins with the parent and ends with the root.
-fn deep_locks(store: &dyn ReadStore, above: &[FileId], path: &FilePath) -> Result<Vec<StandingLock>, Fault> {
+fn deep_locks(store: &dyn ReadStore, ancestors: &[FileId], path: &FilePath) -> Result<Vec<ActiveLock>, Fault> {
     let (mut found, holders) = (Vec::new(), &mut BulkAccess::default());
-    for (at, id) in above.iter().enumerate() {
+    for (at, id) in ancestors.iter().enumerate() {
         if tables::locked_depth(store, *id)? != Some(Depth::Infinity) {
             continue;
         }
-        let names = path.components().iter().take(above.len() - 1 - at).cloned().collect();
+        let names = path.components().iter().take(ancestors.len() - 1 - at).cloned().collect();
         if let (Some(entry), Some(path)) = (tables::entry(store, *id)?, FilePath::from_components(names)) {
             let locks = locks_on(store, holders, &entry, &path)?;
-            found.extend(locks.into_iter().filter(|standing| standing.lock.depth == Some(Depth::Infinity)));
+            found.extend(locks.into_iter().filter(|active| active.lock.depth == Some(Depth::Infinity)));
         }
     }
     Ok(found)
@@ -115,12 +115,12 @@ fn locks_on(
     holders: &mut BulkAccess,
     entry: &Entry,
     path: &FilePath,
-) -> Result<Vec<StandingLock>, Fault> {
-    let mut describer = Describer::new(store);
+) -> Result<Vec<ActiveLock>, Fault> {
+    let mut describer = EntryDescriber::new(store);
     let mut found = Vec::new();
-    for lock in rules::standing_locks_with(store, holders, entry)? {
+    for lock in rules::active_locks_with(store, holders, entry)? {
         let proof = LockProof { fence: lock.fence, mac_hash: lock.mac_hash };
-        found.push(StandingLock { lock: describer.lock(lock)?, proof, path: path.clone() });
+        found.push(ActiveLock { lock: describer.lock(lock)?, proof, path: path.clone() });
     }
     Ok(found)
 }

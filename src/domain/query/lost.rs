@@ -1,21 +1,23 @@
 //! The extents and files that have no usable copy.
 //!
-//! No table leads from an extent to the files that use it, so the list of files examines every version of every entry. Each
-//! page reads a bounded number of rows, and may end inside a large file.
+//! No table leads from an extent to the files that use it, so the list of files examines every version of every entry.
+//! Each page reads a bounded number of rows, and may end inside a large file.
 
 use std::collections::BTreeSet;
 
-use super::Asked;
-use super::budget::Budget;
-use super::cursor::{Cursor, Paged};
+use super::QueryResult;
+use super::budget::ReadBudget;
+use super::cursor::{CursorKind, PageCursor};
 use crate::record::Record as _;
 use crate::redundancy::RedundancyModel;
-use crate::rows::{BIN, DOOMED, Entry, Extent, FileVersion, Layout, NO_PARENT, Server, ServerState};
-use crate::stop::{Stop, reject, settle};
+use crate::rows::{
+    ContentLayout, Entry, Extent, FileVersion, NO_PARENT, REAP_PARENT, Server, ServerState, TRASH_PARENT,
+};
+use crate::rule_error::{RuleError, reject, split_rejection};
 use crate::tables::{self, keys};
 use crate::terms::FileRef;
 use crate::{
-    ClusterTime, ContentId, ExtentAt, Fault, FileId, Overlay, ReadStore, RejectionKind, ServerId, Sha256, Table,
+    ClusterTime, ContentId, ExtentAt, Fault, FileId, ReadStore, RejectionKind, ServerId, Sha256, StoreOverlay, Table,
     UserId, Version, rules,
 };
 
@@ -26,7 +28,7 @@ const BATCH: usize = 64;
 
 /// Why an extent has no usable copy. A file reports the greatest value among its extents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Loss {
+pub enum LossKind {
     /// A running server has a copy that is not verified yet. Reads try it.
     Unverified,
     WrittenOff,
@@ -36,15 +38,16 @@ pub enum Loss {
     Damaged,
 }
 
-impl Loss {
+impl LossKind {
     const ALL: [Self; 4] = [Self::Unverified, Self::WrittenOff, Self::Unreachable, Self::Damaged];
 
-    /// The state as it will be once the `silent` servers are declared down. Their copies cannot be read before that either.
+    /// The state as it will be once the `silent` servers are declared down. Their copies cannot be read before that
+    /// either.
     ///
     /// # Errors
     /// When the storage fails.
-    pub fn assuming_down<'a>(store: &'a dyn ReadStore, silent: &BTreeSet<ServerId>) -> Result<Overlay<'a>, Fault> {
-        let mut assumed = Overlay::new(store);
+    pub fn assuming_down<'a>(store: &'a dyn ReadStore, silent: &BTreeSet<ServerId>) -> Result<StoreOverlay<'a>, Fault> {
+        let mut assumed = StoreOverlay::new(store);
         for id in silent {
             if let Some(server) = tables::server(store, *id)? {
                 tables::put_server(&mut assumed, &Server { state: ServerState::Down, ..server })?;
@@ -79,7 +82,7 @@ pub struct LostExtent {
     pub extent: Extent,
     /// The digest of its whole content, if that is known.
     pub content_sha256: Option<Sha256>,
-    pub loss: Loss,
+    pub loss: LossKind,
     /// A write-off would change it: it is not written off, or it still names a server that is down or draining.
     pub needs_write_off: bool,
     /// Why a write-off would be refused now.
@@ -97,7 +100,7 @@ pub struct LostFile {
     pub version: Version,
     pub is_current: bool,
     pub size: u64,
-    pub loss: Loss,
+    pub loss: LossKind,
 }
 
 /// The live extents without a usable copy, including those of unfinished uploads. `grace_ms` is that of a write-off.
@@ -109,24 +112,26 @@ pub fn lost_extents(
     now: ClusterTime,
     grace_ms: u64,
     cursor: Option<&str>,
-) -> Asked<LostPage<LostExtent>> {
-    settle(Cursor::read(Paged::LostExtents, cursor).and_then(|cursor| {
+) -> QueryResult<LostPage<LostExtent>> {
+    split_rejection(PageCursor::read(CursorKind::LostExtents, cursor).and_then(|cursor| {
         let content_id = cursor.after.first().and_then(|id| ContentId::parse(id));
         let after = content_id.map(|content_id| ExtentAt { content_id, offset: cursor.from });
         let (extents, is_last) = tables::extents_after(store, after, EXTENTS_PER_PAGE)?;
         let last = extents.last().filter(|_| !is_last);
-        let next =
-            last.map(|(at, _)| Cursor::new(Paged::LostExtents, at.offset, vec![at.content_id.to_string()]).write());
+        let next = last.map(|(at, _)| {
+            PageCursor::new(CursorKind::LostExtents, at.offset, vec![at.content_id.to_string()]).write()
+        });
         let (model, mut items) = (RedundancyModel::read(store)?, Vec::new());
         for (at, extent) in extents {
-            let Some(loss) = Loss::of(store, &model, &extent)? else { continue };
+            let Some(loss) = LossKind::of(store, &model, &extent)? else { continue };
             let Some(content) = tables::content(store, at.content_id)?.filter(|it| !it.is_dead()) else { continue };
             let mut needs_write_off = !extent.lost;
             for replica in &extent.replicas {
                 needs_write_off |=
                     tables::server(store, replica.server_id)?.is_none_or(|it| it.state != ServerState::Up);
             }
-            let blocked = settle(rules::check_write_off(store, &extent, now, grace_ms))?.err().map(|it| it.detail);
+            let blocked =
+                split_rejection(rules::check_write_off(store, &extent, now, grace_ms))?.err().map(|it| it.detail);
             items.push(LostExtent { at, extent, content_sha256: content.sha256(), loss, needs_write_off, blocked });
         }
         Ok(LostPage { items, next })
@@ -159,34 +164,39 @@ pub fn may_have_losses(store: &dyn ReadStore) -> Result<bool, Fault> {
 pub struct LossScan {
     version: u64,
     offset: u64,
-    pub loss: Option<Loss>,
+    pub loss: Option<LossKind>,
     pub is_finished: bool,
 }
 
 impl LossScan {
     /// Continues until the version ends or the budget is spent. A scan of another version starts again.
-    fn advance(mut self, store: &Budget<'_>, model: &RedundancyModel, file: &FileVersion) -> Result<Self, Stop> {
+    fn advance(
+        mut self,
+        store: &ReadBudget<'_>,
+        model: &RedundancyModel,
+        file: &FileVersion,
+    ) -> Result<Self, RuleError> {
         if self.version != file.version.0 {
             self = Self { version: file.version.0, ..Self::default() };
         }
         if store.is_spent() || file.marker {
             return Ok(Self { is_finished: !store.is_spent(), ..self });
         }
-        let content = tables::known_content(store, file.content_id)?;
-        if let Layout::One(extent) = &content.layout {
-            return Ok(Self { loss: Loss::of(store, model, extent)?, is_finished: true, ..self });
+        let content = tables::require_content(store, file.content_id)?;
+        if let ContentLayout::One(extent) = &content.layout {
+            return Ok(Self { loss: LossKind::of(store, model, extent)?, is_finished: true, ..self });
         }
         let tree = tables::as_tree(file.content_id, content);
         while let Some(slice) = tables::slices_in(store, &tree, &(self.offset..file.size), 1)?.pop() {
             let (mut reached, end) = (slice.from, slice.from.saturating_add(slice.length));
             let extents = super::uploads::extents(store, slice.content_id, slice.from, BATCH)?;
             for found in extents.iter().take_while(|found| found.offset < end) {
-                self.loss = self.loss.max(Loss::of(store, model, &found.extent)?);
+                self.loss = self.loss.max(LossKind::of(store, model, &found.extent)?);
                 reached = found.offset.saturating_add(found.extent.size).min(end);
             }
             if reached <= slice.from {
                 // The index lacks the extent's row.
-                (self.loss, reached) = (Some(Loss::Damaged), end);
+                (self.loss, reached) = (Some(LossKind::Damaged), end);
             }
             self.offset = slice.offset.saturating_add(reached - slice.from);
             if store.is_spent() {
@@ -197,19 +207,19 @@ impl LossScan {
     }
 
     /// As [`Self::advance`]. A version that refers to missing rows is damaged, and must not end the whole list.
-    fn examine(self, store: &Budget<'_>, model: &RedundancyModel, file: &FileVersion) -> Result<Self, Fault> {
-        let damaged = Self { loss: Some(Loss::Damaged), is_finished: true, ..self };
-        Ok(settle(self.advance(store, model, file))?.unwrap_or(damaged))
+    fn examine(self, store: &ReadBudget<'_>, model: &RedundancyModel, file: &FileVersion) -> Result<Self, Fault> {
+        let damaged = Self { loss: Some(LossKind::Damaged), is_finished: true, ..self };
+        Ok(split_rejection(self.advance(store, model, file))?.unwrap_or(damaged))
     }
 
     fn cursor(self, file_id: FileId) -> String {
         let numbers = [self.version, self.offset, self.loss.map_or(0, |loss| loss as u64 + 1)];
-        Cursor::new(Paged::LostFiles, file_id.0, numbers.map(|number| number.to_string()).to_vec()).write()
+        PageCursor::new(CursorKind::LostFiles, file_id.0, numbers.map(|number| number.to_string()).to_vec()).write()
     }
 
-    fn of_cursor(cursor: &Cursor) -> Option<Self> {
+    fn of_cursor(cursor: &PageCursor) -> Option<Self> {
         let [version, offset, loss] = &cursor.after[..] else { return None };
-        let loss = loss.parse::<usize>().ok()?.checked_sub(1).and_then(|position| Loss::ALL.get(position)).copied();
+        let loss = loss.parse::<usize>().ok()?.checked_sub(1).and_then(|position| LossKind::ALL.get(position)).copied();
         Some(Self { version: version.parse().ok()?, offset: offset.parse().ok()?, loss, is_finished: false })
     }
 }
@@ -218,12 +228,12 @@ impl LossScan {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn file_loss(store: &dyn ReadStore, user: UserId, file_id: FileId, scan: LossScan) -> Asked<LossScan> {
-    settle(rules::reach(store, user, &FileRef::Id(file_id)).and_then(|reached| {
-        let Some(file) = reached.entry.file() else {
+pub fn file_loss(store: &dyn ReadStore, user: UserId, file_id: FileId, scan: LossScan) -> QueryResult<LossScan> {
+    split_rejection(rules::resolve(store, user, &FileRef::Id(file_id)).and_then(|resolved| {
+        let Some(file) = resolved.entry.file() else {
             return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have content"));
         };
-        Ok(scan.examine(&Budget::new(store), &RedundancyModel::read(store)?, &file.current)?)
+        Ok(scan.examine(&ReadBudget::new(store), &RedundancyModel::read(store)?, &file.current)?)
     }))
 }
 
@@ -231,23 +241,27 @@ pub fn file_loss(store: &dyn ReadStore, user: UserId, file_id: FileId, scan: Los
 ///
 /// # Errors
 /// When the storage fails.
-pub fn lost_files(store: &dyn ReadStore, cursor: Option<&str>) -> Asked<LostPage<LostFile>> {
-    settle(Cursor::read(Paged::LostFiles, cursor).and_then(|cursor| {
-        let mut page = FilePage { model: RedundancyModel::read(store)?, store: Budget::new(store), items: Vec::new() };
+pub fn lost_files(store: &dyn ReadStore, cursor: Option<&str>) -> QueryResult<LostPage<LostFile>> {
+    split_rejection(PageCursor::read(CursorKind::LostFiles, cursor).and_then(|cursor| {
+        let mut page = LostFilePageBuilder {
+            model: RedundancyModel::read(store)?,
+            store: ReadBudget::new(store),
+            items: Vec::new(),
+        };
         let next = page.fill(&cursor)?;
         Ok(LostPage { items: page.items, next })
     }))
 }
 
-struct FilePage<'a> {
-    store: Budget<'a>,
+struct LostFilePageBuilder<'a> {
+    store: ReadBudget<'a>,
     model: RedundancyModel,
     items: Vec<LostFile>,
 }
 
-impl FilePage<'_> {
+impl LostFilePageBuilder<'_> {
     /// Returns the next cursor.
-    fn fill(&mut self, cursor: &Cursor) -> Result<Option<String>, Fault> {
+    fn fill(&mut self, cursor: &PageCursor) -> Result<Option<String>, Fault> {
         let mut from = FileId(cursor.from);
         while !self.store.is_spent() {
             let rows = self.store.scan(Table::Entries, &keys::entry(from), None, BATCH)?;
@@ -263,7 +277,7 @@ impl FilePage<'_> {
                 return Ok(None);
             }
         }
-        Ok(Some(Cursor::new(Paged::LostFiles, from.0, Vec::new()).write()))
+        Ok(Some(PageCursor::new(CursorKind::LostFiles, from.0, Vec::new()).write()))
     }
 
     /// Returns the unfinished scan if the budget ran out.
@@ -289,7 +303,7 @@ impl FilePage<'_> {
             if let Some(loss) = scan.loss
                 && let Some((path, in_trash)) = location(&self.store, entry)?
             {
-                let (file_id, owner) = (entry.file_id, rules::Describer::new(&self.store).username(entry.owner)?);
+                let (file_id, owner) = (entry.file_id, rules::EntryDescriber::new(&self.store).username(entry.owner)?);
                 self.items.push(LostFile { file_id, owner, path, in_trash, version, is_current, size, loss });
             }
             below = version;
@@ -297,15 +311,16 @@ impl FilePage<'_> {
     }
 }
 
-/// The path of an entry and whether it is in the trash, or `None` if it is permanently deleted. `?` stands for a missing row.
+/// The path of an entry and whether it is in the trash, or `None` if it is permanently deleted. `?` stands for a
+/// missing row.
 fn location(store: &dyn ReadStore, entry: &Entry) -> Result<Option<(String, bool)>, Fault> {
     let (mut entry, mut below) = (entry.clone(), String::new());
     for _ in 0..=crate::path::MAX_COMPONENTS {
         match entry.parent {
             NO_PARENT => return Ok(Some((below, false))),
-            DOOMED => return Ok(None),
-            BIN => {
-                let deleted_at = keys::read_binned_name(&entry.name, entry.file_id).unwrap_or_default();
+            REAP_PARENT => return Ok(None),
+            TRASH_PARENT => {
+                let deleted_at = keys::read_trash_name(&entry.name, entry.file_id).unwrap_or_default();
                 let row = tables::trashed(store, entry.owner, deleted_at, entry.file_id)?;
                 return Ok(Some((row.map_or_else(|| "?".to_owned(), |row| row.path.to_string()) + &below, true)));
             }

@@ -7,24 +7,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::deleted::DeletedExtents;
 use crate::record::Record;
 use crate::redundancy::RedundancyModel;
-use crate::rows::{Entry, Repair, Server, ServerState, Sweep, SweepKind};
-use crate::stop::settle;
+use crate::rows::{Entry, QueuedRepair, Server, ServerState, Sweep, SweepKind};
+use crate::rule_error::split_rejection;
 use crate::tables::{self, MAX_COPIES};
 use crate::{ClusterTime, ExtentAt, Fault, FileId, FilePath, ReadStore, ServerId, Table, UserId, rules};
 
 /// Row counts are capped at this value.
-const COUNTED_ROWS: usize = 10_000;
+const MAX_COUNTED_ROWS: usize = 10_000;
 /// Maximum number of repairs whose age is read. Within a priority the queue is not sorted by age, so the sample may
 /// miss the oldest repair, but it is a good enough estimate.
-const AGED_ROWS: usize = 1_000;
+const MAX_AGE_SAMPLES: usize = 1_000;
 /// Maximum number of copies on unhealthy servers, and of queued repairs, that are searched for files at risk.
-const SEARCHED_ROWS: usize = 2_000;
+const MAX_SEARCHED_ROWS: usize = 2_000;
 /// Maximum number of files at risk that are listed.
-const NAMED_FILES: usize = 20;
+const MAX_LISTED_FILES: usize = 20;
 
 /// Counts of the pending background work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Maintenance {
+pub struct MaintenanceBacklog {
     /// Queued repairs, indexed by the number of valid copies at the time of queuing. The last element includes higher
     /// numbers.
     pub by_copies: [u64; MAX_COPIES as usize + 1],
@@ -44,7 +44,7 @@ pub struct Maintenance {
     /// The number of garbage rows, including those whose copy is already deleted.
     pub garbage: u64,
     /// The garbage that is still on disk, except orphans in quarantine.
-    pub to_delete: BTreeMap<ServerId, ToDelete>,
+    pub to_delete: BTreeMap<ServerId, DeletionBacklog>,
     /// When the last hold on garbage expires, unless it is released earlier.
     pub held_until: Option<ClusterTime>,
     /// How long garbage normally stays before it is deleted.
@@ -55,14 +55,14 @@ pub struct Maintenance {
 
 /// Copies on one server whose bytes are to be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ToDelete {
+pub struct DeletionBacklog {
     pub copies: u64,
     /// When the oldest and the newest of these copies became garbage.
     pub first: ClusterTime,
     pub last: ClusterTime,
 }
 
-impl Maintenance {
+impl MaintenanceBacklog {
     /// The number of files pending repair. A file that is affected on two servers counts twice.
     pub fn pending(&self) -> u64 {
         [self.to_replace, self.to_verify, self.to_raise].into_iter().chain(self.by_copies).fold(0, u64::saturating_add)
@@ -76,7 +76,7 @@ impl Maintenance {
 
 /// A file with fewer copies than it should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AtRisk {
+pub struct AtRiskFile {
     pub file_id: FileId,
     /// The number of valid copies.
     pub copies: usize,
@@ -86,7 +86,7 @@ pub struct AtRisk {
 
 /// The caller of a status query, which determines the file names that are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Viewer {
+pub enum StatusViewer {
     User(UserId),
     /// Sees the names of all files.
     Admin,
@@ -94,80 +94,81 @@ pub enum Viewer {
 
 /// # Errors
 /// When the storage fails.
-pub fn upkeep(store: &dyn ReadStore) -> Result<Maintenance, Fault> {
-    let mut upkeep = Maintenance::default();
+pub fn backlog(store: &dyn ReadStore) -> Result<MaintenanceBacklog, Fault> {
+    let mut backlog = MaintenanceBacklog::default();
     let (mut extents, mut copies) = (0_u64, 0_u64);
-    let (servers, repairs) = (tables::servers(store)?, store.scan(Table::Repairs, &[], None, COUNTED_ROWS)?);
-    let is_sound = repairs.is_empty() && !servers.iter().any(Server::is_unsound);
-    let deleted = if is_sound { DeletedExtents::default() } else { DeletedExtents::read(store, &servers)? };
+    let (servers, repairs) = (tables::servers(store)?, store.scan(Table::Repairs, &[], None, MAX_COUNTED_ROWS)?);
+    let is_healthy = repairs.is_empty() && !servers.iter().any(Server::is_unsound);
+    let deleted = if is_healthy { DeletedExtents::default() } else { DeletedExtents::read(store, &servers)? };
     for server in &servers {
-        let named = server.named();
+        let recorded = server.named();
         extents = extents.saturating_add(server.primaries);
-        copies = copies.saturating_add(named);
+        copies = copies.saturating_add(recorded);
         let gone = deleted.on(server.server_id);
         let stale = server.stale.saturating_sub(gone.stale);
-        let owed = match server.state {
+        let pending = match server.state {
             ServerState::Down => {
-                let needed = named.saturating_sub(gone.named());
-                upkeep.servers_down += 1;
-                upkeep.to_replace = upkeep.to_replace.saturating_add(needed);
-                upkeep.bytes_left = upkeep.bytes_left.saturating_add(server.bytes.saturating_sub(gone.bytes));
+                let needed = recorded.saturating_sub(gone.total());
+                backlog.servers_down += 1;
+                backlog.to_replace = backlog.to_replace.saturating_add(needed);
+                backlog.bytes_left = backlog.bytes_left.saturating_add(server.bytes.saturating_sub(gone.bytes));
                 needed
             }
             ServerState::Draining => {
-                upkeep.to_move = upkeep.to_move.saturating_add(named);
-                upkeep.bytes_left = upkeep.bytes_left.saturating_add(server.bytes);
-                upkeep.to_verify = upkeep.to_verify.saturating_add(stale);
+                backlog.to_move = backlog.to_move.saturating_add(recorded);
+                backlog.bytes_left = backlog.bytes_left.saturating_add(server.bytes);
+                backlog.to_verify = backlog.to_verify.saturating_add(stale);
                 stale
             }
             ServerState::Up => {
-                upkeep.to_verify = upkeep.to_verify.saturating_add(stale);
+                backlog.to_verify = backlog.to_verify.saturating_add(stale);
                 stale
             }
         };
-        if owed > 0 {
-            upkeep.is_owed_since(server.changed_at);
+        if pending > 0 {
+            backlog.note_pending_since(server.changed_at);
         }
     }
     // Behind a full page there may be repairs of live files, so it is counted as it is.
-    let is_needed = |key: &Vec<u8>| repairs.len() == COUNTED_ROWS || !deleted.has_repair(key);
+    let is_needed = |key: &Vec<u8>| repairs.len() == MAX_COUNTED_ROWS || !deleted.has_repair(key);
     for (position, (key, value)) in repairs.iter().filter(|(key, _)| is_needed(key)).enumerate() {
         let copies = key.first().copied().unwrap_or_default().min(MAX_COPIES);
-        upkeep.by_copies[usize::from(copies)] += 1;
-        if position < AGED_ROWS {
-            upkeep.is_owed_since(Repair::from_bytes(value)?.since);
+        backlog.by_copies[usize::from(copies)] += 1;
+        if position < MAX_AGE_SAMPLES {
+            backlog.note_pending_since(QueuedRepair::from_bytes(value)?.since);
         }
     }
     for kind in SweepKind::ALL {
-        upkeep.sweeps.extend(tables::sweep(store, kind)?.map(|sweep| (kind, sweep)));
+        backlog.sweeps.extend(tables::sweep(store, kind)?.map(|sweep| (kind, sweep)));
     }
     let policy = tables::policy(store)?;
     if let Some(sweep) = tables::sweep(store, SweepKind::Copies)?.filter(|sweep| !sweep.resting) {
         let lacking = extents.saturating_mul(policy.copies.into()).saturating_sub(copies).min(extents);
-        // The counters can hide a missing copy behind another file's surplus, or behind a first copy that is tallied as stale.
+        // The counters can hide a missing copy behind another file's surplus, or behind a first copy that is tallied as
+        // stale.
         let least = u64::from((sweep.mixed && extents > 0) || servers.iter().any(|server| server.stale > 0));
-        upkeep.to_raise = lacking.max(least).saturating_sub(upkeep.by_copies.iter().sum());
-        if upkeep.to_raise > 0 {
-            upkeep.is_owed_since(sweep.since);
+        backlog.to_raise = lacking.max(least).saturating_sub(backlog.by_copies.iter().sum());
+        if backlog.to_raise > 0 {
+            backlog.note_pending_since(sweep.since);
         }
     }
-    for (_, copy, row) in tables::garbage_from(store, &[], COUNTED_ROWS)? {
-        upkeep.garbage += 1;
+    for (_, copy, row) in tables::garbage_from(store, &[], MAX_COUNTED_ROWS)? {
+        backlog.garbage += 1;
         if row.deleted_at.is_none() && row.orphan_bytes.is_none() {
             let (copies, first, last) = (0, row.since, row.since);
-            let listed = upkeep.to_delete.entry(copy.server_id).or_insert(ToDelete { copies, first, last });
+            let listed = backlog.to_delete.entry(copy.server_id).or_insert(DeletionBacklog { copies, first, last });
             listed.copies += 1;
             listed.first = listed.first.min(row.since);
             listed.last = listed.last.max(row.since);
         }
     }
-    upkeep.held_until = tables::last_hold_ends(store)?;
-    upkeep.linger_ms = policy.garbage_linger_ms;
-    Ok(upkeep)
+    backlog.held_until = tables::last_hold_ends(store)?;
+    backlog.linger_ms = policy.garbage_linger_ms;
+    Ok(backlog)
 }
 
-impl Maintenance {
-    fn is_owed_since(&mut self, since: ClusterTime) {
+impl MaintenanceBacklog {
+    fn note_pending_since(&mut self, since: ClusterTime) {
         self.oldest = Some(self.oldest.map_or(since, |oldest| oldest.min(since)));
     }
 }
@@ -184,7 +185,7 @@ pub fn is_sweeping(store: &dyn ReadStore, kind: SweepKind) -> Result<bool, Fault
 ///
 /// # Errors
 /// When the storage fails.
-pub fn at_risk(store: &dyn ReadStore, viewer: Viewer) -> Result<Vec<AtRisk>, Fault> {
+pub fn at_risk(store: &dyn ReadStore, viewer: StatusViewer) -> Result<Vec<AtRiskFile>, Fault> {
     at_risk_with(store, viewer, &[])
 }
 
@@ -192,7 +193,11 @@ pub fn at_risk(store: &dyn ReadStore, viewer: Viewer) -> Result<Vec<AtRisk>, Fau
 ///
 /// # Errors
 /// When the storage fails.
-pub fn at_risk_with(store: &dyn ReadStore, viewer: Viewer, measured: &[ExtentAt]) -> Result<Vec<AtRisk>, Fault> {
+pub fn at_risk_with(
+    store: &dyn ReadStore,
+    viewer: StatusViewer,
+    measured: &[ExtentAt],
+) -> Result<Vec<AtRiskFile>, Fault> {
     let model = RedundancyModel::read(store)?;
     let mut found = BTreeSet::new();
     for at in suspects(store)?.iter().chain(measured) {
@@ -203,14 +208,14 @@ pub fn at_risk_with(store: &dyn ReadStore, viewer: Viewer, measured: &[ExtentAt]
             found.insert((margin.disks, *at));
         }
     }
-    let (mut files, mut named) = (Vec::new(), BTreeSet::new());
+    let (mut files, mut listed) = (Vec::new(), BTreeSet::new());
     for (copies, at) in found {
         if let Some(file) = file_at(store, viewer, at, copies)?
-            && named.insert(file.file_id)
+            && listed.insert(file.file_id)
         {
             files.push(file);
         }
-        if files.len() == NAMED_FILES {
+        if files.len() == MAX_LISTED_FILES {
             break;
         }
     }
@@ -221,32 +226,32 @@ pub fn at_risk_with(store: &dyn ReadStore, viewer: Viewer, measured: &[ExtentAt]
 /// longer be lost.
 pub(super) fn file_at(
     store: &dyn ReadStore,
-    viewer: Viewer,
+    viewer: StatusViewer,
     at: ExtentAt,
     copies: usize,
-) -> Result<Option<AtRisk>, Fault> {
+) -> Result<Option<AtRiskFile>, Fault> {
     let Some(content) = tables::content(store, at.content_id)? else { return Ok(None) };
-    let whole = content.part_of.map(|whole| tables::content(store, whole)).transpose()?.flatten();
-    let made_for = whole.map_or(content.made_for, |whole| whole.made_for);
+    let multipart = content.part_of.map(|multipart| tables::content(store, multipart)).transpose()?.flatten();
+    let made_for = multipart.map_or(content.made_for, |multipart| multipart.made_for);
     let Some(entry) = tables::entry(store, made_for)? else { return Ok(None) };
-    let Some(owners) = name(store, entry.owner, &entry)? else { return Ok(None) };
+    let Some(owner_view) = owner_and_path(store, entry.owner, &entry)? else { return Ok(None) };
     let name = match viewer {
-        Viewer::Admin => Some(owners),
-        Viewer::User(user) => name(store, user, &entry)?,
+        StatusViewer::Admin => Some(owner_view),
+        StatusViewer::User(user) => owner_and_path(store, user, &entry)?,
     };
-    Ok(Some(AtRisk { file_id: entry.file_id, copies, name }))
+    Ok(Some(AtRiskFile { file_id: entry.file_id, copies, name }))
 }
 
 /// Extents that may have an invalid copy.
 fn suspects(store: &dyn ReadStore) -> Result<BTreeSet<ExtentAt>, Fault> {
     let mut extents: BTreeSet<ExtentAt> =
-        tables::repairs_from(store, &[], SEARCHED_ROWS)?.into_iter().map(|(_, at, _)| at).collect();
-    let unsound: Vec<Server> = tables::servers(store)?
+        tables::repairs_from(store, &[], MAX_SEARCHED_ROWS)?.into_iter().map(|(_, at, _)| at).collect();
+    let unhealthy: Vec<Server> = tables::servers(store)?
         .into_iter()
         .filter(|server| server.stale > 0 || (server.state == ServerState::Down && server.named() > 0))
         .collect();
-    for server in &unsound {
-        let share = (SEARCHED_ROWS / unsound.len()).max(1);
+    for server in &unhealthy {
+        let share = (MAX_SEARCHED_ROWS / unhealthy.len()).max(1);
         let rows = tables::placements_after(store, server.server_id, None, share)?;
         extents.extend(rows.into_iter().map(|(_, placement)| placement.at));
     }
@@ -254,8 +259,8 @@ fn suspects(store: &dyn ReadStore) -> Result<BTreeSet<ExtentAt>, Fault> {
 }
 
 /// The owner and the path of a file, if `user` may read it and it was not removed.
-fn name(store: &dyn ReadStore, user: UserId, entry: &Entry) -> Result<Option<(String, FilePath)>, Fault> {
-    let Ok(reached) = settle(rules::reach_id(store, user, entry.file_id))? else { return Ok(None) };
-    let owner = rules::Describer::new(store).username(entry.owner)?;
-    Ok(Some((owner, reached.path)))
+fn owner_and_path(store: &dyn ReadStore, user: UserId, entry: &Entry) -> Result<Option<(String, FilePath)>, Fault> {
+    let Ok(resolved) = split_rejection(rules::resolve_id(store, user, entry.file_id))? else { return Ok(None) };
+    let owner = rules::EntryDescriber::new(store).username(entry.owner)?;
+    Ok(Some((owner, resolved.path)))
 }

@@ -41,57 +41,64 @@ mod uploads;
 mod versions;
 mod walk;
 
-pub use crate::rows::PartsStat;
+pub use crate::rows::MultipartUploadStat;
 pub use absence::{AbsencePage, absence};
 pub use accounts::{
-    Heard, SessionStat, UserPage, UserStat, answer_again, heard, invites, may_sign_up, opened_at, operation, session,
-    session_called, sessions, user_by_id, user_by_identity, user_by_name, user_stat, users,
+    ClaimsPreview, SessionStat, UserPage, UserStat, claims_preview, invites, may_sign_up, opened_at, operation,
+    original_result, session, session_by_id, sessions, user_by_id, user_by_identity, user_by_name, user_stat, users,
 };
 pub use all::all;
 pub use audit::{AuditPage, AuditStat, audit, audit_head};
-pub use backup::{full_path, holders, is_named, is_restoring, is_unused, missing_contents, restore, schema};
+pub use backup::{full_path, holders, is_referenced, is_restoring, is_unused, missing_contents, restore, schema};
 pub use buckets::{
-    BucketName, BucketPage, BucketSettings, PublicAcl, ResolvedBucket, bucket, bucket_cors, bucket_names,
+    BucketNameStat, BucketPage, BucketSettingsStat, PublicAcl, ResolvedBucket, bucket, bucket_cors, bucket_names,
     bucket_settings, buckets, cluster_public_access_block, public_files, resolve_bucket,
 };
 pub use changes::{
-    ChangePage, Changes, FeedPosition, NotifyingBucket, changes, feed, feed_events, notification_rules,
+    ChangePage, FeedPosition, FeedReadResult, NotifyingBucket, changes, feed, feed_events, notification_rules,
     notifying_bucket, notifying_buckets,
 };
 pub use cluster::{
-    ServerSignal, Signal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,
+    RepairSignal, ServerSignal, cluster_info, cluster_time, due, member_key, policy, ring, server, servers, signal,
     trash_pending,
 };
 pub(crate) use deleted::deleted_contents;
 pub use erasure::{
-    CopyState, ErasureJudge, PendingDeletions, copy_state, extent_of_blob, holds_last_copies, is_needed_by_backup,
+    CopyState, ErasureChecker, PendingDeletions, copy_state, extent_of_blob, holds_last_copies, is_needed_by_backup,
     pending_deletions, precheck_server_removal, record_of_blob,
 };
 #[cfg(feature = "next-schema")]
 pub use files::label;
 pub use files::{access, extent, precheck_update, precheck_write, stat, stored_spelling};
 pub use folders::folder;
-pub use groups::{GroupPage, GroupStat, MemberStat, group_members, groups, groups_of};
+pub use groups::{GroupMemberStat, GroupPage, GroupStat, group_members, groups, groups_of};
 pub use inodes::{InodePage, conflicting_lock, inode, inodes, lookup};
-pub use inventory::{BlobRange, Held, HeldCopy, Missing, Reporter, Surplus, agrees, missing, surplus};
-pub use keys::{KeyStat, StandingKey, access_key, access_keys};
+pub use inventory::{
+    BlobRange, InventoryReporter, MissingCopies, ReportedBlob, ReportedCopy, SurplusCopies, inventory_matches, missing,
+    surplus,
+};
+pub use keys::{AccessKeyStat, ValidAccessKey, access_key, access_keys};
 pub use lifecycle::{
-    Due, LifecycleAction, LifecycleBucket, LifecyclePreview, LifecycleTime, LifecycleWork, bucket_lifecycle,
-    last_moved_at, lifecycle_preview, lifecycle_step, lifecycle_work,
+    DueLifecycleItem, LifecycleAction, LifecycleBucket, LifecyclePreview, LifecycleTime, LifecycleWork,
+    bucket_lifecycle, last_moved_at, lifecycle_preview, lifecycle_step, lifecycle_work,
 };
 pub use listing::list;
-pub use locks::{Standing, StandingLock, held_tokens, locks, standing};
+pub use locks::{ActiveLock, PathLockState, held_tokens, lock_state, locks};
 pub use lost::{
-    Loss, LossScan, LostExtent, LostFile, LostPage, file_loss, lost_extent, lost_extents, lost_files, may_have_losses,
+    LossKind, LossScan, LostExtent, LostFile, LostPage, file_loss, lost_extent, lost_extents, lost_files,
+    may_have_losses,
 };
-pub use maintenance::{AtRisk, Maintenance, ToDelete, Viewer, at_risk, at_risk_with, is_sweeping, upkeep};
+pub use maintenance::{
+    AtRiskFile, DeletionBacklog, MaintenanceBacklog, StatusViewer, at_risk, at_risk_with, backlog, is_sweeping,
+};
 pub use object_versions::{ObjectVersion, object_version};
 pub use objects::{
-    EMPTY_SEGMENT, Object, ObjectPage, ObjectVersionPage, Wanted, key_segment, object_versions, objects, stored_key,
+    EMPTY_SEGMENT, ListedObject, ObjectListQuery, ObjectPage, ObjectVersionPage, key_segment, object_versions, objects,
+    stored_key,
 };
 pub use parts::{
-    Judged, PartPage, PieceStat, completed, judge_parts, parts, parts_after, pieces, pieces_of_version, precheck_part,
-    upload_in_parts,
+    PartPage, PieceStat, ValidatedPartList, completed, multipart_upload, parts, parts_after, pieces, pieces_of_version,
+    precheck_part, validate_parts,
 };
 pub use permits::{authorize, is_bucket_name_taken, permitted_scope};
 pub use principals::{Principal, PrincipalRef, principal};
@@ -100,7 +107,8 @@ pub use retention::{RetentionStat, retention, retentions};
 pub use search::search;
 pub use secrets::{data_key, rotation, users_from};
 pub use shares::{
-    GivenPage, GivenShare, ShareStat, WaitingShare, given_shares, reachable_shares, shared, shares, waiting,
+    OutgoingSharePage, OutgoingShareStat, PendingShareStat, ShareStat, outgoing_shares, pending_shares,
+    reachable_shares, shared, shares,
 };
 pub use slices::{PatchedStat, content, draft, patched_files, precheck_patch, slices};
 pub use uploads::{
@@ -116,11 +124,11 @@ use super::rows::Server;
 use super::{ClusterTime, Fault, Fence, FileId, FilePath, Rejection, ServerId, Sha256, UserId, Version, WallTime};
 
 /// A value or a rejection for the user, or a storage fault.
-pub type Asked<T> = Result<Result<T, Rejection>, Fault>;
+pub type QueryResult<T> = Result<Result<T, Rejection>, Fault>;
 
 /// The user and session that a login token identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Session {
+pub struct LoginSession {
     pub user: UserId,
     pub username: String,
     pub admin: bool,
@@ -142,7 +150,7 @@ pub const MAX_PAGE: usize = 1000;
 
 /// A page of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Page {
+pub struct StatPage {
     pub stats: Vec<Stat>,
     /// The cursor of the next page. A page may be empty and still have a successor, because the reads per page are
     /// bounded.
@@ -151,7 +159,7 @@ pub struct Page {
 
 /// A lock as shown to its holder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeldLock {
+pub struct HeldLockStat {
     pub file_id: FileId,
     pub path: FilePath,
     pub fence: Fence,
@@ -160,7 +168,7 @@ pub struct HeldLock {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockPage {
-    pub locks: Vec<HeldLock>,
+    pub locks: Vec<HeldLockStat>,
     pub next: Option<String>,
 }
 
@@ -184,7 +192,7 @@ pub struct AccessDecision {
 
 /// The ring's order and all file servers, including those outside the ring.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ring {
+pub struct RingSnapshot {
     pub copies: u32,
     /// The number of machines that must hold a new extent: the effective `min_copies`.
     pub required_machines: usize,
@@ -192,7 +200,7 @@ pub struct Ring {
     pub servers: Vec<Server>,
 }
 
-impl Ring {
+impl RingSnapshot {
     #[doc(hidden)]
     pub fn redundancy(&self) -> crate::redundancy::RedundancyModel {
         let copies = usize::try_from(self.copies).unwrap_or(usize::MAX);

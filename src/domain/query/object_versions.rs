@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use super::Asked;
-use crate::response::{Access, Stat};
+use super::QueryResult;
+use crate::response::{AccessLevel, Stat};
 use crate::rows::{Entry, File, FileVersion, VersionId};
-use crate::rules::{self, Describer, Reached};
-use crate::stop::{Stop, reject, require, settle};
+use crate::rule_error::{RuleError, reject, require, split_rejection};
+use crate::rules::{self, EntryDescriber, ResolvedEntry};
 use crate::terms::{Etag, PathRef};
-use crate::{Fault, FileId, ReadStore, RejectionKind, Scope, UserId, Version, WallTime};
+use crate::{AccessScope, Fault, FileId, ReadStore, RejectionKind, UserId, Version, WallTime};
 
 /// A version of an object, or a delete marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,15 +32,15 @@ impl ObjectVersion {
 
     /// One version of the file that `stat` describes.
     pub(super) fn of(
-        describer: &mut Describer<'_>,
+        describer: &mut EntryDescriber<'_>,
         mut stat: Stat,
         file: &File,
         version: &FileVersion,
-        made_at: WallTime,
+        created_at: WallTime,
     ) -> Result<Self, Fault> {
         let etag = Etag { file_id: stat.file_id, version: version.version };
         let is_latest = version.version == file.current.version;
-        stat.modified_at = made_at;
+        stat.modified_at = created_at;
         if version.marker {
             stat.content = None;
         } else if !is_latest {
@@ -61,33 +61,37 @@ impl fmt::Display for VersionId {
 }
 
 /// Whether an entry is, or is in, a bucket whose versioning is enabled or suspended.
-pub(super) fn is_versioned(store: &dyn ReadStore, reached: &Reached) -> Result<bool, Stop> {
-    Ok(rules::history(store, reached.directories())?.is_some())
+pub(super) fn is_versioned(store: &dyn ReadStore, resolved: &ResolvedEntry) -> Result<bool, RuleError> {
+    Ok(rules::history(store, resolved.directories())?.is_some())
 }
 
 /// Checks that an S3 request may list the old versions in its bucket.
-pub(super) fn check_history(store: &dyn ReadStore, access: Access) -> Result<(), Stop> {
+pub(super) fn check_history(store: &dyn ReadStore, access: AccessLevel) -> Result<(), RuleError> {
     check_history_in(store, access, store.scope().and_then(|scope| Some((scope.user, scope.authorized_in?))))
 }
 
-pub(super) fn check_file_history(store: &dyn ReadStore, user: UserId, file: &Reached) -> Result<(), Stop> {
+pub(super) fn check_file_history(store: &dyn ReadStore, user: UserId, file: &ResolvedEntry) -> Result<(), RuleError> {
     // A deleted file cannot be found by its id, but its bucket can.
     let bucket = store.scope().and_then(|scope| scope.authorized_in).filter(|_| file.entry.deleted);
     check_history_in(store, file.access, Some((user, bucket.unwrap_or(file.entry.file_id))))
 }
 
-/// Old versions may hold data that a reader was not meant to see. They are for users with write access and their keys, except
-/// links, and for requests that a bucket policy or ACL allows.
-fn check_history_in(store: &dyn ReadStore, access: Access, entry: Option<(UserId, FileId)>) -> Result<(), Stop> {
-    let is_allowed = access >= Access::Write
-        || store.scope().is_some_and(Scope::is_delegated)
+/// Old versions may hold data that a reader was not meant to see. They are for users with write access and their keys,
+/// except links, and for requests that a bucket policy or ACL allows.
+fn check_history_in(
+    store: &dyn ReadStore,
+    access: AccessLevel,
+    entry: Option<(UserId, FileId)>,
+) -> Result<(), RuleError> {
+    let is_allowed = access >= AccessLevel::Write
+        || store.scope().is_some_and(AccessScope::is_delegated)
         || entry.map_or(Ok(false), |(user, entry)| rules::key_reads_history(store, user, entry))?;
     let detail = "old versions require write access to the file, and are closed to links and bound read-only keys: ask the \
          owner, or use a key that is not bound to a path";
     require(is_allowed, RejectionKind::Forbidden, detail)
 }
 
-pub(super) fn no_version() -> Stop {
+pub(super) fn no_version() -> RuleError {
     let detail = "this version does not exist or is no longer retained: check the file's version history";
     reject(RejectionKind::NotFound, detail)
 }
@@ -101,8 +105,8 @@ pub fn object_version(
     user: UserId,
     at: &PathRef,
     id: Option<VersionId>,
-) -> Asked<ObjectVersion> {
-    settle(find(store, user, at, id))
+) -> QueryResult<ObjectVersion> {
+    split_rejection(find(store, user, at, id))
 }
 
 pub(super) fn find(
@@ -110,17 +114,17 @@ pub(super) fn find(
     user: UserId,
     at: &PathRef,
     id: Option<VersionId>,
-) -> Result<ObjectVersion, Stop> {
-    let reached = rules::find_file(store, user, at)?;
-    let file = reached.entry.file().ok_or_else(rules::not_found)?;
-    let found = rules::find_version(store, &reached.entry, id)?.ok_or_else(no_version)?;
+) -> Result<ObjectVersion, RuleError> {
+    let resolved = rules::find_file(store, user, at)?;
+    let file = resolved.entry.file().ok_or_else(rules::not_found)?;
+    let found = rules::find_version(store, &resolved.entry, id)?.ok_or_else(no_version)?;
     if found.file.version != file.current.version {
-        if !is_versioned(store, &reached)? {
+        if !is_versioned(store, &resolved)? {
             return Err(no_version());
         }
-        check_file_history(store, user, &reached)?;
+        check_file_history(store, user, &resolved)?;
     }
-    let mut describer = Describer::new(store);
-    let stat = describer.stat(&reached.entry, reached.path.clone(), reached.access)?;
+    let mut describer = EntryDescriber::new(store);
+    let stat = describer.stat(&resolved.entry, resolved.path.clone(), resolved.access)?;
     Ok(ObjectVersion::of(&mut describer, stat, file, &found.file, found.made_at)?)
 }

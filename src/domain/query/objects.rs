@@ -1,26 +1,26 @@
 //! S3 object listings, in the byte order of full keys.
 //!
-//! A listing of objects never reads `DeletedNames`, so deleted keys cost it nothing. A listing of versions is the same walk
-//! with those names merged in.
+//! A listing of objects never reads `DeletedNames`, so deleted keys cost it nothing. A listing of versions is the same
+//! walk with those names merged in.
 
 mod level;
 
-use self::level::{Child, Level, Top};
-use super::budget::Budget;
+use self::level::{DirectoryToList, ListedChild, ListingLevel};
+use super::budget::ReadBudget;
 use super::object_versions::{ObjectVersion, check_history, is_versioned};
-use super::{Asked, MAX_PAGE};
-use crate::response::{Access, Stat};
+use super::{MAX_PAGE, QueryResult};
+use crate::response::{AccessLevel, Stat};
 use crate::rows::{Entry, VersionId};
-use crate::rules::{self, Describer, Receiver};
+use crate::rule_error::{RuleError, require, split_rejection};
+use crate::rules::{self, EntryDescriber, ShareRecipient};
 pub use crate::segments::{EMPTY_SEGMENT, key_segment, stored_key};
-use crate::stop::{Stop, require, settle};
 use crate::tables;
 use crate::terms::{FileRef, PathRef};
 use crate::{FilePath, ReadStore, RejectionKind, UserId, Version};
 
 /// The parameters of an object listing.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct ObjectListQuery {
     /// Only keys with this prefix are listed.
     pub prefix: String,
     /// Keys that contain the delimiter after the prefix are grouped into a common prefix that ends with it.
@@ -33,14 +33,14 @@ pub struct Wanted {
 
 /// A file, or an explicitly created directory, whose key ends in a slash.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Object {
+pub struct ListedObject {
     pub key: String,
     pub stat: Stat,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObjectPage {
-    pub objects: Vec<Object>,
+    pub objects: Vec<ListedObject>,
     /// The common prefixes.
     pub groups: Vec<String>,
     /// The key after which the next page starts. A page may be empty and still have a successor, because its reads are
@@ -63,10 +63,15 @@ pub struct ObjectVersionPage {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn objects(store: &dyn ReadStore, user: UserId, directory: &PathRef, wanted: &Wanted) -> Asked<ObjectPage> {
-    let page = settle(page(&Budget::new(store), user, directory, wanted, Listed::Objects))?;
+pub fn objects(
+    store: &dyn ReadStore,
+    user: UserId,
+    directory: &PathRef,
+    query: &ObjectListQuery,
+) -> QueryResult<ObjectPage> {
+    let page = split_rejection(page(&ReadBudget::new(store), user, directory, query, ObjectListMode::Objects))?;
     Ok(page.map(|ObjectVersionPage { versions, groups, next }| ObjectPage {
-        objects: versions.into_iter().map(|(key, version)| Object { key, stat: version.stat }).collect(),
+        objects: versions.into_iter().map(|(key, version)| ListedObject { key, stat: version.stat }).collect(),
         groups,
         next: next.map(|(key, _)| key),
     }))
@@ -81,53 +86,53 @@ pub fn object_versions(
     store: &dyn ReadStore,
     user: UserId,
     bucket: &PathRef,
-    wanted: &Wanted,
+    query: &ObjectListQuery,
     after: Option<VersionId>,
-) -> Asked<ObjectVersionPage> {
-    settle(page(&Budget::new(store), user, bucket, wanted, Listed::Versions { after }))
+) -> QueryResult<ObjectVersionPage> {
+    split_rejection(page(&ReadBudget::new(store), user, bucket, query, ObjectListMode::Versions { after }))
 }
 
 #[derive(Clone, Copy)]
-enum Listed {
+enum ObjectListMode {
     Objects,
     Versions { after: Option<VersionId> },
 }
 
 fn page(
-    store: &Budget<'_>,
+    store: &ReadBudget<'_>,
     user: UserId,
     directory: &PathRef,
-    wanted: &Wanted,
-    listed: Listed,
-) -> Result<ObjectVersionPage, Stop> {
-    let (reached, only) = rules::reach_or_pass(store, user, &FileRef::Path(directory.clone()))?;
+    query: &ObjectListQuery,
+    mode: ObjectListMode,
+) -> Result<ObjectVersionPage, RuleError> {
+    let (resolved, only_child) = rules::resolve_or_scope_ancestor(store, user, &FileRef::Path(directory.clone()))?;
     let detail = "this is a file, not a directory: list its parent directory";
-    require(reached.entry.is_directory(), RejectionKind::InvalidRequest, detail)?;
-    let mut search = Search {
+    require(resolved.entry.is_directory(), RejectionKind::InvalidRequest, detail)?;
+    let mut lister = ObjectLister {
         store,
         user,
-        receiver: Receiver::new(user),
-        wanted,
-        after: stored_key(&wanted.after).into_owned(),
-        limit: wanted.limit.min(MAX_PAGE),
-        with_history: matches!(listed, Listed::Versions { .. }) && is_versioned(store, &reached)?,
-        describer: Describer::new(store),
+        recipient: ShareRecipient::new(user),
+        query,
+        after: stored_key(&query.after).into_owned(),
+        limit: query.limit.min(MAX_PAGE),
+        with_history: matches!(mode, ObjectListMode::Versions { .. }) && is_versioned(store, &resolved)?,
+        describer: EntryDescriber::new(store),
         page: ObjectVersionPage::default(),
         levels: Vec::new(),
         last: String::new(),
     };
-    if search.limit == 0 {
-        return Ok(search.page);
+    if lister.limit == 0 {
+        return Ok(lister.page);
     }
-    let has_room = match listed {
-        Listed::Versions { after: Some(after) } if search.with_history => search.resume(directory, after)?,
+    let has_capacity = match mode {
+        ObjectListMode::Versions { after: Some(after) } if lister.with_history => lister.resume(directory, after)?,
         _ => true,
     };
-    if has_room {
-        search.begin(Top::new(&reached, only), directory)?;
-        search.run()?;
+    if has_capacity {
+        lister.seek(DirectoryToList::new(&resolved, only_child), directory)?;
+        lister.run()?;
     }
-    Ok(search.page)
+    Ok(lister.page)
 }
 
 /// The path of a stored key, if a path can represent it.
@@ -136,45 +141,45 @@ fn path_of(directory: &PathRef, key: &str) -> Option<PathRef> {
     Some(PathRef { owner: directory.owner.clone(), path: FilePath::from_components(names.collect())? })
 }
 
-struct Search<'a> {
-    store: &'a Budget<'a>,
+struct ObjectLister<'a> {
+    store: &'a ReadBudget<'a>,
     user: UserId,
-    receiver: Receiver,
-    wanted: &'a Wanted,
+    recipient: ShareRecipient,
+    query: &'a ObjectListQuery,
     /// `query.after` in its stored form. Positions are compared in that form, because it is the order of the walk.
     after: String,
     limit: usize,
     /// Old versions and deleted names are listed too.
     with_history: bool,
-    describer: Describer<'a>,
+    describer: EntryDescriber<'a>,
     page: ObjectVersionPage,
-    levels: Vec<Level>,
+    levels: Vec<ListingLevel>,
     /// Every key up to this one has been listed or skipped.
     last: String,
 }
 
-impl Search<'_> {
+impl ObjectLister<'_> {
     /// Lists the versions of the key `query.after` that are older than `after`. Returns whether they all fitted.
-    fn resume(&mut self, directory: &PathRef, after: VersionId) -> Result<bool, Stop> {
-        let key = &self.wanted.after;
+    fn resume(&mut self, directory: &PathRef, after: VersionId) -> Result<bool, RuleError> {
+        let key = &self.query.after;
         let Some(at) = path_of(directory, &self.after).filter(|_| self.may_enter(key)) else { return Ok(true) };
-        let Ok(reached) = settle(rules::find_file(self.store, self.user, &at))? else { return Ok(true) };
-        let Some(file) = reached.entry.file() else { return Ok(true) };
+        let Ok(resolved) = split_rejection(rules::find_file(self.store, self.user, &at))? else { return Ok(true) };
+        let Some(file) = resolved.entry.file() else { return Ok(true) };
         let below = match after {
-            VersionId::Of(etag) if etag.file_id == reached.entry.file_id => Some(etag.version),
+            VersionId::Of(etag) if etag.file_id == resolved.entry.file_id => Some(etag.version),
             // The key has been removed and written again, so all its versions are newer.
             VersionId::Of(_) => return Ok(true),
             // If the null version is gone, so is its position. Repeating versions is safer than leaving some out.
             VersionId::Null => file.null(),
         };
-        let stat = self.describer.stat(&reached.entry, reached.path, reached.access)?;
-        self.add_versions(key, &reached.entry, stat, below)
+        let stat = self.describer.stat(&resolved.entry, resolved.path, resolved.access)?;
+        self.add_versions(key, &resolved.entry, stat, below)
     }
 
     /// Positions the walk in the directory of the prefix, at the first key that follows `after`.
-    fn begin(&mut self, mut top: Top, directory: &PathRef) -> Result<(), Stop> {
-        let wanted = self.wanted;
-        let (above, mut prefix) = wanted.prefix.split_at(wanted.prefix.rfind('/').map_or(0, |slash| slash + 1));
+    fn seek(&mut self, mut start: DirectoryToList, directory: &PathRef) -> Result<(), RuleError> {
+        let query = self.query;
+        let (above, mut prefix) = query.prefix.split_at(query.prefix.rfind('/').map_or(0, |slash| slash + 1));
         if above.split('/').any(|segment| segment == EMPTY_SEGMENT) {
             return Ok(());
         }
@@ -182,9 +187,9 @@ impl Search<'_> {
         if let Some(names) = stored_above.strip_suffix('/') {
             let Some(at) = path_of(directory, names) else { return Ok(()) };
             let Some((found, entry)) = self.directory(at)? else { return Ok(()) };
-            top = found;
-            if prefix.is_empty() && top.only.is_none() && is_object(&entry) {
-                self.tell(above.to_owned(), &entry, top.path.clone(), top.access)?;
+            start = found;
+            if prefix.is_empty() && start.only_child.is_none() && is_object(&entry) {
+                self.add_object(above.to_owned(), &entry, start.path.clone(), start.access)?;
             }
         }
         let mut after = match stored_after.strip_prefix(&*stored_above) {
@@ -192,12 +197,14 @@ impl Search<'_> {
             None if *stored_after > *stored_above => return Ok(()),
             None => "",
         };
-        let mut level = self.level(top, above.to_owned(), prefix)?;
+        let mut level = self.level(start, above.to_owned(), prefix)?;
         loop {
-            let inside = if after.is_empty() { None } else { level.pass(self.store, prefix, after)? };
+            let inside = if after.is_empty() { None } else { level.skip_to(self.store, prefix, after)? };
             // A common prefix was already listed with its first key.
             let inside = inside.filter(|(entry, _)| self.may_enter(&level.key_of(&entry.name)));
-            let below = inside.map(|(entry, rest)| Ok::<_, Stop>((self.below(&level, &entry)?, rest))).transpose()?;
+            let below = inside
+                .map(|(entry, rest)| Ok::<_, RuleError>((self.child_level(&level, &entry)?, rest)))
+                .transpose()?;
             self.levels.push(level);
             let Some((next, rest)) = below else { return Ok(()) };
             (level, prefix, after) = (next, "", rest);
@@ -205,13 +212,13 @@ impl Search<'_> {
     }
 
     /// The directory at a path, if the user can see one. A listing of versions also finds a deleted one.
-    fn directory(&self, mut at: PathRef) -> Result<Option<(Top, Entry)>, Stop> {
+    fn directory(&self, mut at: PathRef) -> Result<Option<(DirectoryToList, Entry)>, RuleError> {
         // The names below the deepest live directory, the last one first.
         let mut deleted = Vec::new();
-        let (reached, only) = loop {
-            match rules::reach_or_pass(self.store, self.user, &FileRef::Path(at.clone())) {
+        let (resolved, only_child) = loop {
+            match rules::resolve_or_scope_ancestor(self.store, self.user, &FileRef::Path(at.clone())) {
                 Ok(found) if found.0.entry.is_directory() => break found,
-                Err(Stop::Rejected(refused)) if refused.kind == RejectionKind::NotFound => {}
+                Err(RuleError::Rejected(rejection)) if rejection.kind == RejectionKind::NotFound => {}
                 Err(stop) => return Err(stop),
                 Ok(_) => {}
             }
@@ -221,19 +228,19 @@ impl Search<'_> {
             deleted.push(name);
             at.path = parent;
         };
-        let (mut top, mut entry) = (Top::new(&reached, only), reached.entry);
+        let (mut start, mut entry) = (DirectoryToList::new(&resolved, only_child), resolved.entry);
         for name in deleted.into_iter().rev() {
-            let found = tables::deleted_child(self.store, top.directory, &name, true)?;
-            let Some(id) = found.filter(|_| only.is_none()) else { return Ok(None) };
-            (top.directory, entry) = (id, tables::known_entry(self.store, id)?);
-            top.path.push(name);
+            let found = tables::deleted_child(self.store, start.directory, &name, true)?;
+            let Some(id) = found.filter(|_| only_child.is_none()) else { return Ok(None) };
+            (start.directory, entry) = (id, tables::require_entry(self.store, id)?);
+            start.path.push(name);
         }
-        Ok(Some((top, entry)))
+        Ok(Some((start, entry)))
     }
 
-    fn level(&self, top: Top, key: String, prefix: &str) -> Result<Level, Stop> {
-        let mut level = Level::new(self.store, top, key, prefix)?;
-        if self.with_history && !level.passed {
+    fn level(&self, start: DirectoryToList, key: String, prefix: &str) -> Result<ListingLevel, RuleError> {
+        let mut level = ListingLevel::new(self.store, start, key, prefix)?;
+        if self.with_history && !level.is_scope_ancestor {
             check_history(self.store, level.access)?;
             level.include_deleted(self.store)?;
         }
@@ -242,30 +249,31 @@ impl Search<'_> {
 
     /// Whether the keys in a directory match the prefix and are listed one by one.
     fn may_enter(&self, directory_key: &str) -> bool {
-        directory_key.starts_with(&self.wanted.prefix) && self.group(directory_key).is_none()
+        directory_key.starts_with(&self.query.prefix) && self.common_prefix(directory_key).is_none()
     }
 
     /// The common prefix into which a key is grouped, if any.
-    fn group(&self, key: &str) -> Option<String> {
-        let delimiter = self.wanted.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty())?;
-        let at = self.wanted.prefix.len();
+    fn common_prefix(&self, key: &str) -> Option<String> {
+        let delimiter = self.query.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty())?;
+        let at = self.query.prefix.len();
         key.get(at..)?.find(delimiter).map(|found| key[..at + found + delimiter.len()].to_owned())
     }
 
-    fn below(&self, level: &Level, entry: &Entry) -> Result<Level, Stop> {
+    fn child_level(&self, level: &ListingLevel, entry: &Entry) -> Result<ListingLevel, RuleError> {
         let key = level.key_of(&entry.name);
-        let top = if level.passed {
-            let (reached, only) = rules::reach_or_pass(self.store, self.user, &FileRef::Id(entry.file_id))?;
-            Top::new(&reached, only)
+        let start = if level.is_scope_ancestor {
+            let (resolved, only_child) =
+                rules::resolve_or_scope_ancestor(self.store, self.user, &FileRef::Id(entry.file_id))?;
+            DirectoryToList::new(&resolved, only_child)
         } else {
-            let access = rules::access_below(self.store, &self.receiver, level.access, entry)?;
+            let access = rules::access_below(self.store, &self.recipient, level.access, entry)?;
             let path = level.path.iter().chain([&entry.name]).cloned().collect();
-            Top { directory: entry.file_id, access, path, only: None }
+            DirectoryToList { directory: entry.file_id, access, path, only_child: None }
         };
-        self.level(top, key, "")
+        self.level(start, key, "")
     }
 
-    fn run(&mut self) -> Result<(), Stop> {
+    fn run(&mut self) -> Result<(), RuleError> {
         while let Some(level) = self.levels.last_mut() {
             if self.store.is_spent() && !self.last.is_empty() {
                 self.end_page();
@@ -276,37 +284,37 @@ impl Search<'_> {
                 continue;
             };
             let (access, path) = (level.access, &level.path);
-            let on = match child {
-                Child::File(name, entry) => {
+            let fits = match child {
+                ListedChild::File(name, entry) => {
                     let (key, path) = (format!("{}{name}", level.key), path.iter().cloned().chain([name]).collect());
-                    self.tell(key, &entry, path, access)?
+                    self.add_object(key, &entry, path, access)?
                 }
-                Child::Directory(name, entry) => {
+                ListedChild::Directory(name, entry) => {
                     let key = level.key_of(&name);
                     // The name of an empty segment can match a prefix that its key does not.
-                    if !key.starts_with(&self.wanted.prefix) {
+                    if !key.starts_with(&self.query.prefix) {
                         continue;
                     }
                     // The directory has at least one key, and all its keys share a common prefix, so it is not entered.
-                    if let Some(group) = self.group(&key) {
-                        if self.tell_group(key, group) {
+                    if let Some(group) = self.common_prefix(&key) {
+                        if self.add_common_prefix(key, group) {
                             continue;
                         }
                         break;
                     }
                     let Some(level) = self.levels.last() else { break };
-                    let below = self.below(level, &entry)?;
-                    let (key, told) = (below.key.clone(), !level.passed && is_object(&entry));
+                    let below = self.child_level(level, &entry)?;
+                    let (key, is_listed) = (below.key.clone(), !level.is_scope_ancestor && is_object(&entry));
                     let path = level.path.iter().cloned().chain([name]).collect();
-                    let on = !told || self.tell(key.clone(), &entry, path, access)?;
-                    if on {
+                    let fits = !is_listed || self.add_object(key.clone(), &entry, path, access)?;
+                    if fits {
                         self.last = key;
                         self.levels.push(below);
                     }
-                    on
+                    fits
                 }
             };
-            if !on {
+            if !fits {
                 break;
             }
         }
@@ -314,19 +322,25 @@ impl Search<'_> {
     }
 
     /// Adds an object, or its common prefix, to the page. Returns whether it fitted.
-    fn tell(&mut self, key: String, entry: &Entry, path: Vec<String>, access: Access) -> Result<bool, Stop> {
+    fn add_object(
+        &mut self,
+        key: String,
+        entry: &Entry,
+        path: Vec<String>,
+        access: AccessLevel,
+    ) -> Result<bool, RuleError> {
         if *stored_key(&key) <= *self.after {
             return Ok(true);
         }
-        if let Some(group) = self.group(&key) {
-            return Ok(self.tell_group(key, group));
+        if let Some(group) = self.common_prefix(&key) {
+            return Ok(self.add_common_prefix(key, group));
         }
         // Listings omit entries whose path exceeds the limits.
         let Some(path) = FilePath::from_components(path) else { return Ok(true) };
-        if !self.has_room() {
+        if !self.has_capacity() {
             return Ok(false);
         }
-        let access = rules::access_below(self.store, &self.receiver, access, entry)?;
+        let access = rules::access_below(self.store, &self.recipient, access, entry)?;
         let stat = self.describer.stat(entry, path, access)?;
         if self.with_history && !entry.is_directory() {
             return self.add_versions(&key, entry, stat, None);
@@ -337,31 +351,37 @@ impl Search<'_> {
     }
 
     /// Puts the versions of a file on the page, or those older than `below`. Returns whether they all fitted.
-    fn add_versions(&mut self, key: &str, entry: &Entry, stat: Stat, below: Option<Version>) -> Result<bool, Stop> {
+    fn add_versions(
+        &mut self,
+        key: &str,
+        entry: &Entry,
+        stat: Stat,
+        below: Option<Version>,
+    ) -> Result<bool, RuleError> {
         check_history(self.store, stat.access)?;
         let Some(file) = entry.file() else { return Ok(true) };
-        let room = self.limit.saturating_sub(self.listed());
+        let remaining = self.limit.saturating_sub(self.listed());
         let start = below.map_or(file.current.version, |below| below.min(file.current.version));
         let older = match file.kept {
             0 => Vec::new(),
-            _ => tables::versions_below(self.store, entry.file_id, start, room + 1)?,
+            _ => tables::versions_below(self.store, entry.file_id, start, remaining + 1)?,
         };
         let current = below.is_none_or(|below| file.current.version < below);
         let current = current.then_some((&file.current, entry.modified_at));
-        for (version, made_at) in current.into_iter().chain(older.iter().map(|old| (&old.file, old.made_at))) {
-            if !self.has_room() {
+        for (version, created_at) in current.into_iter().chain(older.iter().map(|old| (&old.file, old.made_at))) {
+            if !self.has_capacity() {
                 return Ok(false);
             }
-            let version = ObjectVersion::of(&mut self.describer, stat.clone(), file, version, made_at)?;
+            let version = ObjectVersion::of(&mut self.describer, stat.clone(), file, version, created_at)?;
             key.clone_into(&mut self.last);
             self.page.versions.push((key.to_owned(), version));
         }
         Ok(true)
     }
 
-    fn tell_group(&mut self, key: String, group: String) -> bool {
+    fn add_common_prefix(&mut self, key: String, group: String) -> bool {
         if *stored_key(&group) > *self.after && self.page.groups.last() != Some(&group) {
-            if !self.has_room() {
+            if !self.has_capacity() {
                 return false;
             }
             self.page.groups.push(group);
@@ -371,7 +391,7 @@ impl Search<'_> {
     }
 
     /// Whether another item fits. If not, ends the page.
-    fn has_room(&mut self) -> bool {
+    fn has_capacity(&mut self) -> bool {
         let full = self.listed() >= self.limit;
         if full {
             self.end_page();

@@ -2,14 +2,14 @@
 
 use std::ops::Range;
 
-use super::cursor::{Cursor, Paged};
-use super::{Asked, ExtentStat, MAX_PAGE, object_versions};
-use crate::attributes::Checksum;
+use super::cursor::{CursorKind, PageCursor};
+use super::{ExtentStat, MAX_PAGE, QueryResult, object_versions};
+use crate::attributes::ClientChecksum;
 use crate::iam::Action;
 use crate::response::{Outcome, Stat};
-use crate::rows::{Done, Layout, Part, PartDigest, PartsStat, VersionId};
+use crate::rows::{ContentLayout, IdempotencyRecord, MultipartUploadStat, Part, PartDigest, VersionId};
+use crate::rule_error::{RuleError, reject, split_rejection};
 use crate::rules;
-use crate::stop::{Stop, reject, settle};
 use crate::tables;
 use crate::terms::{FileRef, NewPiece, PathRef};
 use crate::{Command, ContentId, ExtentAt, Fault, ReadStore, RejectionKind, Sha256, UserId, command, idempotency};
@@ -20,20 +20,20 @@ const PAGE: usize = 1000;
 /// A page of an upload's parts that have not become pieces yet, sorted by number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartPage {
-    pub upload: PartsStat,
+    pub upload: MultipartUploadStat,
     pub parts: Vec<(u32, Part)>,
     pub next: Option<String>,
 }
 
 /// # Errors
 /// When the storage fails.
-pub fn upload_in_parts(store: &dyn ReadStore, user: UserId, id: ContentId) -> Asked<PartsStat> {
-    settle(find(store, user, id))
+pub fn multipart_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> QueryResult<MultipartUploadStat> {
+    split_rejection(find(store, user, id))
 }
 
-fn find(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<PartsStat, Stop> {
-    let (upload, parts) = rules::known_parts(store, user, id)?;
-    Ok(PartsStat { upload_id: id, upload, parts })
+fn find(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<MultipartUploadStat, RuleError> {
+    let (upload, parts) = rules::require_multipart(store, user, id)?;
+    Ok(MultipartUploadStat { upload_id: id, upload, parts })
 }
 
 /// The parts of an upload.
@@ -46,8 +46,8 @@ pub fn parts(
     id: ContentId,
     cursor: Option<&str>,
     limit: usize,
-) -> Asked<PartPage> {
-    settle(Cursor::read(Paged::Parts, cursor).and_then(|cursor| {
+) -> QueryResult<PartPage> {
+    split_rejection(PageCursor::read(CursorKind::Parts, cursor).and_then(|cursor| {
         let after = u32::try_from(cursor.from).unwrap_or(u32::MAX);
         let page = part_page(store, user, id, after, limit.clamp(1, MAX_PAGE))?;
         rules::denied_operations::check_upload(store, user, &page.upload.upload, Action::ListMultipartUploadParts)?;
@@ -59,18 +59,30 @@ pub fn parts(
 ///
 /// # Errors
 /// When the storage fails.
-pub fn parts_after(store: &dyn ReadStore, user: UserId, id: ContentId, after: u32, limit: usize) -> Asked<PartPage> {
-    settle(part_page(store, user, id, after, limit.clamp(1, MAX_PAGE)))
+pub fn parts_after(
+    store: &dyn ReadStore,
+    user: UserId,
+    id: ContentId,
+    after: u32,
+    limit: usize,
+) -> QueryResult<PartPage> {
+    split_rejection(part_page(store, user, id, after, limit.clamp(1, MAX_PAGE)))
 }
 
-fn part_page(store: &dyn ReadStore, user: UserId, id: ContentId, after: u32, limit: usize) -> Result<PartPage, Stop> {
+fn part_page(
+    store: &dyn ReadStore,
+    user: UserId,
+    id: ContentId,
+    after: u32,
+    limit: usize,
+) -> Result<PartPage, RuleError> {
     let upload = find(store, user, id)?;
     rules::check_not_link(store, store.scope())?;
     let mut parts = tables::parts_after(store, id, after, limit + 1)?;
     let mut next = None;
     if parts.len() > limit {
         parts.truncate(limit);
-        next = parts.last().map(|(last, _)| Cursor::new(Paged::Parts, u64::from(*last), Vec::new()).write());
+        next = parts.last().map(|(last, _)| PageCursor::new(CursorKind::Parts, u64::from(*last), Vec::new()).write());
     }
     Ok(PartPage { upload, parts, next })
 }
@@ -79,23 +91,29 @@ fn part_page(store: &dyn ReadStore, user: UserId, id: ContentId, after: u32, lim
 ///
 /// # Errors
 /// When the storage fails.
-pub fn precheck_part(store: &dyn ReadStore, user: UserId, id: ContentId, number: u32, bytes: u64) -> Asked<u64> {
-    settle(find_room(store, user, id, number, bytes))
+pub fn precheck_part(store: &dyn ReadStore, user: UserId, id: ContentId, number: u32, bytes: u64) -> QueryResult<u64> {
+    split_rejection(available_bytes(store, user, id, number, bytes))
 }
 
-fn find_room(store: &dyn ReadStore, user: UserId, id: ContentId, number: u32, bytes: u64) -> Result<u64, Stop> {
-    let (_, parts) = rules::known_parts(store, user, id)?;
-    rules::check_open_for(&parts, number)?;
+fn available_bytes(
+    store: &dyn ReadStore,
+    user: UserId,
+    id: ContentId,
+    number: u32,
+    bytes: u64,
+) -> Result<u64, RuleError> {
+    let (_, parts) = rules::require_multipart(store, user, id)?;
+    rules::check_accepts_part(&parts, number)?;
     let (mut usage, policy) = (tables::usage(store, user)?, tables::policy(store)?);
     // Replacing a part frees its bytes.
     usage.bytes = usage.bytes.saturating_sub(tables::part(store, id, number)?.map_or(0, |part| part.size));
-    rules::check_room(&usage, &policy, bytes, 0)?;
-    Ok(rules::room(&usage, &policy))
+    rules::check_quota(&usage, &policy, bytes, 0)?;
+    Ok(rules::remaining_quota(&usage, &policy))
 }
 
 /// The result of validating the list of parts that completes an upload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Judged {
+pub struct ValidatedPartList {
     /// The revision of the upload against which the list was validated.
     pub revision: u64,
     /// The total size in bytes.
@@ -110,32 +128,33 @@ pub struct Judged {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn judge_parts(
+pub fn validate_parts(
     store: &dyn ReadStore,
     user: UserId,
     id: ContentId,
     list: &[(u32, PartDigest)],
     digest: Sha256,
-) -> Asked<Judged> {
-    settle(judge(store, user, id, list, digest))
+) -> QueryResult<ValidatedPartList> {
+    split_rejection(validate(store, user, id, list, digest))
 }
 
-fn judge(
+fn validate(
     store: &dyn ReadStore,
     user: UserId,
     id: ContentId,
     list: &[(u32, PartDigest)],
     digest: Sha256,
-) -> Result<Judged, Stop> {
-    rules::check_list(list)?;
-    let (_, parts) = rules::known_parts(store, user, id)?;
+) -> Result<ValidatedPartList, RuleError> {
+    rules::check_part_list(list)?;
+    let (_, parts) = rules::require_multipart(store, user, id)?;
     let policy = tables::policy(store)?;
     let through = match parts.completing {
         Some(known) if known.digest == digest => known.through,
-        Some(_) => return Err(rules::other_list()),
+        Some(_) => return Err(rules::part_list_conflict()),
         None => 0,
     };
-    let mut judged = Judged { revision: parts.revision, size: 0, pieces: list.len() as u64, left: Vec::new() };
+    let mut validated =
+        ValidatedPartList { revision: parts.revision, size: 0, pieces: list.len() as u64, left: Vec::new() };
     let mut known = Vec::new();
     let (mut after, mut more) = (through, true);
     for (position, (number, part_digest)) in list.iter().enumerate().filter(|(_, (number, _))| *number > through) {
@@ -148,37 +167,42 @@ fn judge(
         let part = known.binary_search_by_key(number, |(known, _)| *known).ok().map(|at| &known[at].1);
         let (last, alone) = (position + 1 == list.len(), list.len() == 1);
         match (part, parts.completing) {
-            (None, Some(_)) => return Err(rules::gone(*number)),
-            (part, None) => rules::check_listed(&policy, (*number, *part_digest), part, (last, alone))?,
+            (None, Some(_)) => return Err(rules::missing_part(*number)),
+            (part, None) => rules::check_listed_part(&policy, (*number, *part_digest), part, (last, alone))?,
             (Some(_), Some(_)) => {}
         }
         if let Some(part) = part {
-            judged.size = judged.size.saturating_add(part.size);
-            judged.left.push(NewPiece { number: *number, content_id: part.content_id });
+            validated.size = validated.size.saturating_add(part.size);
+            validated.left.push(NewPiece { number: *number, content_id: part.content_id });
         }
     }
     if let Some(known) = parts.completing {
-        judged.size = known.size;
+        validated.size = known.size;
     }
-    rules::check_size(judged.size)?;
-    Ok(judged)
+    rules::check_size(validated.size)?;
+    Ok(validated)
 }
 
 /// The file that resulted from completing an upload with this list, while the idempotency record exists.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sha256) -> Asked<Option<Stat>> {
-    settle(find_completed(store, user, id, digest))
+pub fn completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sha256) -> QueryResult<Option<Stat>> {
+    split_rejection(find_completed(store, user, id, digest))
 }
 
-fn find_completed(store: &dyn ReadStore, user: UserId, id: ContentId, digest: Sha256) -> Result<Option<Stat>, Stop> {
-    let Some(done) = tables::operation(store, user, &idempotency::completion(id))? else { return Ok(None) };
-    if done.fingerprint != digest {
+fn find_completed(
+    store: &dyn ReadStore,
+    user: UserId,
+    id: ContentId,
+    digest: Sha256,
+) -> Result<Option<Stat>, RuleError> {
+    let Some(record) = tables::operation(store, user, &idempotency::completion_key(id))? else { return Ok(None) };
+    if record.fingerprint != digest {
         let detail = "this upload was completed with a different list of parts: start a new upload for another file";
         return Err(reject(RejectionKind::AlreadyExists, detail));
     }
-    Ok(completed_file(store, user, id, &done)?)
+    Ok(completed_file(store, user, id, &record)?)
 }
 
 /// The file in the completion record of an upload, as it was then.
@@ -186,7 +210,7 @@ pub(super) fn completed_file(
     store: &dyn ReadStore,
     user: UserId,
     id: ContentId,
-    done: &Done,
+    record: &IdempotencyRecord,
 ) -> Result<Option<Stat>, Fault> {
     let finish = command::FinishUpload {
         user,
@@ -197,10 +221,10 @@ pub(super) fn completed_file(
         purpose: None,
         attributes: None,
     };
-    match idempotency::answer(store, user, done, &Command::FinishUpload(finish))? {
+    match idempotency::original_result(store, user, record, &Command::FinishUpload(finish))? {
         // An access key gets the result only while it may see the file.
         Ok(Outcome::Stat(stat)) if store.scope().is_some() => {
-            Ok(settle(rules::reach_id(store, user, stat.file_id))?.ok().map(|_| *stat))
+            Ok(split_rejection(rules::resolve_id(store, user, stat.file_id))?.ok().map(|_| *stat))
         }
         Ok(Outcome::Stat(stat)) => Ok(Some(*stat)),
         _ => Ok(None),
@@ -214,7 +238,7 @@ pub struct PieceStat {
     pub number: u32,
     /// The part's byte range in the file.
     pub bytes: Range<u64>,
-    pub checksum: Option<Checksum>,
+    pub checksum: Option<ClientChecksum>,
 }
 
 /// A file's content id and at most `limit` of its parts, after the number `after`. The list is empty unless the content
@@ -228,14 +252,14 @@ pub fn pieces(
     file: &FileRef,
     after: u32,
     limit: usize,
-) -> Asked<(ContentId, Vec<PieceStat>)> {
+) -> QueryResult<(ContentId, Vec<PieceStat>)> {
     let find = || {
-        let entry = rules::reach(store, user, file)?.entry;
+        let entry = rules::resolve(store, user, file)?.entry;
         let detail = "this is a directory: specify a file";
         let file = entry.file().ok_or_else(|| reject(RejectionKind::InvalidRequest, detail))?;
         find_pieces(store, file.current.content_id, after, limit)
     };
-    settle(find())
+    split_rejection(find())
 }
 
 /// As [`pieces`], for the version of an object that [`object_version`](super::object_version) finds.
@@ -249,8 +273,8 @@ pub fn pieces_of_version(
     id: VersionId,
     after: u32,
     limit: usize,
-) -> Asked<(ContentId, Vec<PieceStat>)> {
-    settle(object_versions::find(store, user, at, Some(id)).and_then(|found| {
+) -> QueryResult<(ContentId, Vec<PieceStat>)> {
+    split_rejection(object_versions::find(store, user, at, Some(id)).and_then(|found| {
         find_pieces(store, found.stat.content.ok_or_else(rules::not_found)?.content_id, after, limit)
     }))
 }
@@ -260,11 +284,11 @@ fn find_pieces(
     id: ContentId,
     after: u32,
     limit: usize,
-) -> Result<(ContentId, Vec<PieceStat>), Stop> {
+) -> Result<(ContentId, Vec<PieceStat>), RuleError> {
     let limit = limit.min(PAGE);
     let mut found = Vec::new();
     let layout = tables::content(store, id)?.map(|content| content.layout);
-    if !matches!(layout, Some(Layout::Pieces(_))) {
+    if !matches!(layout, Some(ContentLayout::Pieces(_))) {
         return Ok((id, found));
     }
     let (mut from, mut number) = (0, 0);

@@ -1,15 +1,16 @@
-//! Authorisation of S3 requests outside a commit. `own` is the scope of the requester's access key, or the anonymous scope.
+//! Authorisation of S3 requests outside a commit. `own` is the scope of the requester's access key, or the anonymous
+//! scope.
 
-use super::Asked;
-use crate::stop::settle;
-use crate::{Fault, Permit, ReadStore, Scope, WallTime, rules, tables};
+use super::QueryResult;
+use crate::rule_error::split_rejection;
+use crate::{AccessScope, Fault, Permit, ReadStore, WallTime, rules, tables};
 
 /// Authorises a request for the first time, and returns its permit with `is_delegated` decided.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn authorize(store: &dyn ReadStore, own: Scope, mut permit: Permit, now: WallTime) -> Asked<Permit> {
-    settle(rules::needs_delegation(store, own, &permit, now).and_then(|is_delegated| {
+pub fn authorize(store: &dyn ReadStore, own: AccessScope, mut permit: Permit, now: WallTime) -> QueryResult<Permit> {
+    split_rejection(rules::needs_delegation(store, own, &permit, now).and_then(|is_delegated| {
         permit.is_delegated = is_delegated;
         rules::confine(store, own, &permit).map(|_| permit)
     }))
@@ -19,8 +20,13 @@ pub fn authorize(store: &dyn ReadStore, own: Scope, mut permit: Permit, now: Wal
 ///
 /// # Errors
 /// When the storage fails.
-pub fn permitted_scope(store: &dyn ReadStore, own: Scope, permit: &Permit, now: WallTime) -> Asked<Scope> {
-    settle(rules::permitted_scope(store, own, permit, now))
+pub fn permitted_scope(
+    store: &dyn ReadStore,
+    own: AccessScope,
+    permit: &Permit,
+    now: WallTime,
+) -> QueryResult<AccessScope> {
+    split_rejection(rules::permitted_scope(store, own, permit, now))
 }
 
 /// Whether a bucket name is published, or reserved for a bucket that has been deleted.

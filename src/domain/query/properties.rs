@@ -1,9 +1,9 @@
 //! Queries for the user-defined properties of entries.
 
-use super::Asked;
+use super::QueryResult;
 use crate::rows::Property;
+use crate::rule_error::{RuleError, split_rejection};
 use crate::rules;
-use crate::stop::{Stop, settle};
 use crate::terms::FileRef;
 use crate::{FileId, ReadStore, UserId, tables};
 
@@ -19,12 +19,12 @@ pub struct PropertyList {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn properties(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<PropertyList> {
-    settle(list(store, user, file))
+pub fn properties(store: &dyn ReadStore, user: UserId, file: &FileRef) -> QueryResult<PropertyList> {
+    split_rejection(list(store, user, file))
 }
 
-fn list(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<PropertyList, Stop> {
-    let entry = rules::reach(store, user, file)?.entry;
+fn list(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<PropertyList, RuleError> {
+    let entry = rules::resolve(store, user, file)?.entry;
     let file_id = entry.file_id;
     let properties = if entry.properties.is_some() { tables::properties(store, file_id)? } else { Vec::new() };
     Ok(PropertyList { file_id, properties })

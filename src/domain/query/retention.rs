@@ -1,9 +1,9 @@
 //! Queries for how long old versions and deleted entries are retained.
 
-use super::Asked;
+use super::QueryResult;
 use crate::rows::Retention;
+use crate::rule_error::{RuleError, split_rejection};
 use crate::rules;
-use crate::stop::{Stop, settle};
 use crate::terms::FileRef;
 use crate::{FileId, FilePath, ReadStore, UserId, tables};
 
@@ -31,35 +31,36 @@ impl RetentionStat {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn retention(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<RetentionStat> {
-    settle(stat(store, user, file))
+pub fn retention(store: &dyn ReadStore, user: UserId, file: &FileRef) -> QueryResult<RetentionStat> {
+    split_rejection(stat(store, user, file))
 }
 
-fn stat(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<RetentionStat, Stop> {
-    let reached = rules::reach(store, user, file)?;
-    let (file_id, policy) = (reached.entry.file_id, tables::policy(store)?);
+fn stat(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<RetentionStat, RuleError> {
+    let resolved = rules::resolve(store, user, file)?;
+    let (file_id, policy) = (resolved.entry.file_id, tables::policy(store)?);
     // Versioning replaces retention: it keeps every version, and a delete marker takes the place of the trash.
-    let rules::Retained { versions_keep, versions_ms, trash_ms } = match rules::history(store, reached.directories())? {
-        Some(_) => rules::Retained { versions_keep: u32::MAX, versions_ms: u64::MAX, trash_ms: 0 },
-        None => rules::retained(store, &policy, reached.directories())?,
-    };
+    let rules::EffectiveRetention { versions_keep, versions_ms, trash_ms } =
+        match rules::history(store, resolved.directories())? {
+            Some(_) => rules::EffectiveRetention { versions_keep: u32::MAX, versions_ms: u64::MAX, trash_ms: 0 },
+            None => rules::effective_retention(store, &policy, resolved.directories())?,
+        };
     let own = tables::retention(store, file_id)?.unwrap_or_default();
-    Ok(RetentionStat { file_id, path: reached.path, own, versions_keep, versions_ms, trash_ms })
+    Ok(RetentionStat { file_id, path: resolved.path, own, versions_keep, versions_ms, trash_ms })
 }
 
 /// The directories of a user's tree that have their own retention settings, sorted by path. The trash is excluded.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn retentions(store: &dyn ReadStore, user: UserId) -> Asked<Vec<RetentionStat>> {
-    settle(all(store, user))
+pub fn retentions(store: &dyn ReadStore, user: UserId) -> QueryResult<Vec<RetentionStat>> {
+    split_rejection(all(store, user))
 }
 
-fn all(store: &dyn ReadStore, user: UserId) -> Result<Vec<RetentionStat>, Stop> {
+fn all(store: &dyn ReadStore, user: UserId) -> Result<Vec<RetentionStat>, RuleError> {
     rules::caller(store, user)?;
     let mut found = Vec::new();
     for (id, _) in tables::retentions(store)?.into_iter().filter(|(_, row)| row.owner == user) {
-        if let Ok(one) = settle(stat(store, user, &FileRef::Id(id)))? {
+        if let Ok(one) = split_rejection(stat(store, user, &FileRef::Id(id)))? {
             found.push(one);
         }
     }

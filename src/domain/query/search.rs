@@ -2,12 +2,12 @@
 //!
 //! There is no index of names. A page walks the tree until it is full or has spent its read budget.
 
-use super::budget::Budget;
-use super::cursor::{Cursor, Paged};
-use super::walk::{Step, Walk};
-use super::{Asked, MAX_PAGE, Page};
-use crate::rules::{self, Describer};
-use crate::stop::{Stop, require, settle};
+use super::budget::ReadBudget;
+use super::cursor::{CursorKind, PageCursor};
+use super::walk::{SubtreeWalk, TreeWalkStep};
+use super::{MAX_PAGE, QueryResult, StatPage};
+use crate::rule_error::{RuleError, require, split_rejection};
+use crate::rules::{self, EntryDescriber};
 use crate::terms::FileRef;
 use crate::{FilePath, ReadStore, RejectionKind, UserId};
 
@@ -23,26 +23,26 @@ pub fn search(
     matches: &dyn Fn(&str) -> bool,
     cursor: Option<&str>,
     limit: usize,
-) -> Asked<Page> {
-    settle(search_page(&Budget::new(store), user, directory, matches, cursor, limit.clamp(1, MAX_PAGE)))
+) -> QueryResult<StatPage> {
+    split_rejection(search_page(&ReadBudget::new(store), user, directory, matches, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
 fn search_page(
-    store: &Budget<'_>,
+    store: &ReadBudget<'_>,
     user: UserId,
     directory: &FileRef,
     matches: &dyn Fn(&str) -> bool,
     cursor: Option<&str>,
     limit: usize,
-) -> Result<Page, Stop> {
+) -> Result<StatPage, RuleError> {
     let is_first_page = cursor.is_none();
-    let mut after = Cursor::read(Paged::Search, cursor)?.after;
+    let mut after = PageCursor::read(CursorKind::Search, cursor)?.after;
     let is_hit = |path: &FilePath| path.components().last().is_some_and(|name| matches(name));
-    let (mut page, mut describer) = (Page::default(), Describer::new(store));
-    let (mut top, passed) = rules::reach_or_pass(store, user, directory)?;
-    if passed.is_some() {
+    let (mut page, mut describer) = (StatPage::default(), EntryDescriber::new(store));
+    let (mut top, only_child) = rules::resolve_or_scope_ancestor(store, user, directory)?;
+    if only_child.is_some() {
         // The directory is above the entry to which the access key is bound, and the key sees only that entry.
-        let Some(bound) = rules::top(store, user)? else { return Ok(page) };
+        let Some(bound) = rules::scope_root(store, user)? else { return Ok(page) };
         top = bound;
         if is_first_page && is_hit(&top.path) {
             page.stats.push(describer.stat(&top.entry, top.path.clone(), top.access)?);
@@ -54,13 +54,13 @@ fn search_page(
     require(top.entry.is_directory(), RejectionKind::InvalidRequest, "this is a file: search a directory instead")?;
 
     let base = top.path.components().to_vec();
-    let mut walk = Walk::new(store, user, &top.entry, base, top.access, "", &after)?.with_directories();
+    let mut walk = SubtreeWalk::new(store, user, &top.entry, base, top.access, "", &after)?.with_directories();
     // The budget is checked after each step, so that every page advances.
     loop {
         match walk.step()? {
-            Step::End => return Ok(page),
-            Step::Other => {}
-            Step::Entry(entry, path, access) => {
+            TreeWalkStep::End => return Ok(page),
+            TreeWalkStep::Skipped => {}
+            TreeWalkStep::Entry(entry, path, access) => {
                 if is_hit(&path) {
                     if page.stats.len() == limit {
                         break;
@@ -69,11 +69,11 @@ fn search_page(
                 }
             }
         }
-        walk.place().clone_into(&mut after);
+        walk.cursor().clone_into(&mut after);
         if store.is_spent() {
             break;
         }
     }
-    page.next = Some(Cursor::new(Paged::Search, 0, after).write());
+    page.next = Some(PageCursor::new(CursorKind::Search, 0, after).write());
     Ok(page)
 }

@@ -1,7 +1,7 @@
 //! Queries for the data key and the rotation of the cluster secret.
 
-use crate::command::MOST_ENDED;
-use crate::rows::{Rotation, WrappedKey};
+use crate::command::MAX_REVOKED_USERS;
+use crate::rows::{SecretRotation, WrappedKey};
 use crate::{Fault, ReadStore, UserId, tables};
 
 /// The wrapped data key; `None` in a new cluster.
@@ -16,7 +16,7 @@ pub fn data_key(store: &dyn ReadStore) -> Result<Option<WrappedKey>, Fault> {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn rotation(store: &dyn ReadStore) -> Result<Option<Rotation>, Fault> {
+pub fn rotation(store: &dyn ReadStore) -> Result<Option<SecretRotation>, Fault> {
     tables::rotation(store)
 }
 
@@ -25,5 +25,5 @@ pub fn rotation(store: &dyn ReadStore) -> Result<Option<Rotation>, Fault> {
 /// # Errors
 /// When the storage fails.
 pub fn users_from(store: &dyn ReadStore, from: UserId) -> Result<Vec<UserId>, Fault> {
-    tables::users_from(store, from, MOST_ENDED)
+    tables::users_from(store, from, MAX_REVOKED_USERS)
 }

@@ -1,15 +1,15 @@
 //! Queries for the shares of an entry, and for those that a user has granted or received.
 
-use super::budget::Budget;
-use super::cursor::{Cursor, Paged};
-use super::{Asked, MAX_PAGE, Page};
-use crate::rules::{self, Describer, Receiver};
-use crate::stop::{Stop, require, settle};
+use super::budget::ReadBudget;
+use super::cursor::{CursorKind, PageCursor};
+use super::{MAX_PAGE, QueryResult, StatPage};
+use crate::rule_error::{RuleError, require, split_rejection};
+use crate::rules::{self, EntryDescriber, ShareRecipient};
 use crate::terms::FileRef;
 use crate::{Fault, FileId, FilePath, GroupId, Permission, ReadStore, RejectionKind, UserId, tables};
 
 /// Grants per scan, for the user and for each group.
-const LOOK: usize = 64;
+const SCAN_BATCH: usize = 64;
 
 /// A user's or group's permission on an entry, from a share of the entry or of an ancestor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct ShareStat {
 
 /// A share that its recipient has neither accepted nor declined.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WaitingShare {
+pub struct PendingShareStat {
     pub file_id: FileId,
     /// The owner's username.
     pub owner: String,
@@ -42,25 +42,25 @@ pub struct WaitingShare {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn shares(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Asked<Vec<ShareStat>> {
-    settle(given(store, user, file))
+pub fn shares(store: &dyn ReadStore, user: UserId, file: &FileRef) -> QueryResult<Vec<ShareStat>> {
+    split_rejection(find_shares(store, user, file))
 }
 
-fn given(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Vec<ShareStat>, Stop> {
-    rules::account(store, user)?;
-    let reached = rules::reach(store, user, file)?;
+fn find_shares(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Vec<ShareStat>, RuleError> {
+    rules::logged_in_account(store, user)?;
+    let resolved = rules::resolve(store, user, file)?;
     require(
-        reached.is_owner(),
+        resolved.is_owner(),
         RejectionKind::Forbidden,
         "only the owner can see who has access to this file or directory",
     )?;
-    let mut names = Describer::new(store);
+    let mut describer = EntryDescriber::new(store);
     let mut found = Vec::new();
-    let mut path = reached.path.components().to_vec();
-    for file_id in std::iter::once(reached.entry.file_id).chain(reached.above) {
+    let mut path = resolved.path.components().to_vec();
+    for file_id in std::iter::once(resolved.entry.file_id).chain(resolved.ancestors) {
         let Some(shared) = FilePath::from_components(path.clone()) else { break };
         for grantee in tables::grantees(store, file_id, MAX_PAGE - found.len())? {
-            found.extend(share(store, &mut names, grantee, file_id, &shared)?);
+            found.extend(share(store, &mut describer, grantee, file_id, &shared)?);
         }
         path.pop();
     }
@@ -69,7 +69,7 @@ fn given(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Vec<Shar
 
 fn share(
     store: &dyn ReadStore,
-    names: &mut Describer<'_>,
+    describer: &mut EntryDescriber<'_>,
     grantee: UserId,
     file_id: FileId,
     path: &FilePath,
@@ -77,7 +77,7 @@ fn share(
     let Some(grant) = tables::any_grant(store, grantee, file_id)? else { return Ok(None) };
     let (username, group) = match tables::group(store, GroupId(grantee.0))? {
         Some(group) => (group.name, true),
-        None => (names.username(grantee)?, false),
+        None => (describer.username(grantee)?, false),
     };
     let (permission, waits) = (grant.permission, grant.waits);
     Ok(Some(ShareStat { username, group, permission, file_id, path: path.clone(), waits }))
@@ -86,35 +86,35 @@ fn share(
 /// An entry that its owner has shared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct GivenShare {
+pub struct OutgoingShareStat {
     pub file_id: FileId,
     pub path: FilePath,
     pub is_directory: bool,
     /// The names of the users and groups, at most 64.
-    pub with: Vec<String>,
+    pub grantees: Vec<String>,
 }
 
 /// A page of a user's outgoing shares. It may be empty and still have a successor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct GivenPage {
-    pub shares: Vec<GivenShare>,
+pub struct OutgoingSharePage {
+    pub shares: Vec<OutgoingShareStat>,
     /// The `from` of the next page.
     pub next: Option<FileId>,
 }
 
-/// The entries that a user has shared, by id, from `from` on. Grants are not indexed by owner, so the pages together visit
-/// every shared entry of the cluster, some 3,000 each.
+/// The entries that a user has shared, by id, from `from` on. Grants are not indexed by owner, so the pages together
+/// visit every shared entry of the cluster, some 3,000 each.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn given_shares(store: &dyn ReadStore, user: UserId, from: FileId) -> Asked<GivenPage> {
-    settle(given_page(&Budget::new(store), user, from))
+pub fn outgoing_shares(store: &dyn ReadStore, user: UserId, from: FileId) -> QueryResult<OutgoingSharePage> {
+    split_rejection(outgoing_page(&ReadBudget::new(store), user, from))
 }
 
-fn given_page(store: &Budget<'_>, user: UserId, mut from: FileId) -> Result<GivenPage, Stop> {
-    rules::account(store, user)?;
-    let (mut names, mut page) = (Describer::new(store), GivenPage::default());
+fn outgoing_page(store: &ReadBudget<'_>, user: UserId, mut from: FileId) -> Result<OutgoingSharePage, RuleError> {
+    rules::logged_in_account(store, user)?;
+    let (mut describer, mut page) = (EntryDescriber::new(store), OutgoingSharePage::default());
     while let Some(file_id) = tables::next_shared(store, from)?.filter(|id| id.0 < u64::MAX) {
         if store.is_spent() {
             page.next = Some(file_id);
@@ -125,12 +125,18 @@ fn given_page(store: &Budget<'_>, user: UserId, mut from: FileId) -> Result<Give
             continue;
         }
         // An entry in the trash keeps its grants, but is inaccessible.
-        let Ok(reached) = settle(rules::trace(store, user, file_id))? else { continue };
-        let mut with = Vec::new();
-        for grantee in tables::grantees(store, file_id, LOOK)? {
-            with.extend(share(store, &mut names, grantee, file_id, &reached.path)?.map(|share| share.username));
+        let Ok(resolved) = split_rejection(rules::resolve_as(store, user, file_id))? else { continue };
+        let mut grantees = Vec::new();
+        for grantee in tables::grantees(store, file_id, SCAN_BATCH)? {
+            grantees
+                .extend(share(store, &mut describer, grantee, file_id, &resolved.path)?.map(|share| share.username));
         }
-        page.shares.push(GivenShare { file_id, is_directory: reached.entry.is_directory(), path: reached.path, with });
+        page.shares.push(OutgoingShareStat {
+            file_id,
+            is_directory: resolved.entry.is_directory(),
+            path: resolved.path,
+            grantees,
+        });
     }
     Ok(page)
 }
@@ -139,22 +145,22 @@ fn given_page(store: &Budget<'_>, user: UserId, mut from: FileId) -> Result<Give
 ///
 /// # Errors
 /// When the storage fails.
-pub fn waiting(store: &dyn ReadStore, user: UserId) -> Asked<Vec<WaitingShare>> {
-    settle(unanswered(store, user))
+pub fn pending_shares(store: &dyn ReadStore, user: UserId) -> QueryResult<Vec<PendingShareStat>> {
+    split_rejection(find_pending(store, user))
 }
 
-fn unanswered(store: &dyn ReadStore, user: UserId) -> Result<Vec<WaitingShare>, Stop> {
-    rules::account(store, user)?;
-    let (mut names, mut found) = (Describer::new(store), Vec::new());
+fn find_pending(store: &dyn ReadStore, user: UserId) -> Result<Vec<PendingShareStat>, RuleError> {
+    rules::logged_in_account(store, user)?;
+    let (mut describer, mut found) = (EntryDescriber::new(store), Vec::new());
     for grant in tables::grants_of(store, user, FileId(0), MAX_PAGE)?.into_iter().filter(|grant| grant.waits) {
         let Some(entry) = tables::entry(store, grant.file_id)? else { continue };
         // An entry in the trash is no longer offered.
-        if settle(rules::trace(store, entry.owner, grant.file_id))?.is_err() {
+        if split_rejection(rules::resolve_as(store, entry.owner, grant.file_id))?.is_err() {
             continue;
         }
-        found.push(WaitingShare {
+        found.push(PendingShareStat {
             file_id: grant.file_id,
-            owner: names.username(entry.owner)?,
+            owner: describer.username(entry.owner)?,
             size: entry.file().map(|file| file.current.size),
             name: entry.name,
             permission: grant.permission,
@@ -167,36 +173,40 @@ fn unanswered(store: &dyn ReadStore, user: UserId) -> Result<Vec<WaitingShare>, 
 ///
 /// # Errors
 /// When the storage fails.
-pub fn shared(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Asked<Page> {
-    let in_person = Cursor::read(Paged::Shared, cursor).and_then(|_| rules::account(store, user));
-    settle(in_person.and_then(|_| received(&Budget::new(store), user, cursor, limit.clamp(1, MAX_PAGE))))
+pub fn shared(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> QueryResult<StatPage> {
+    let account = PageCursor::read(CursorKind::Shared, cursor).and_then(|_| rules::logged_in_account(store, user));
+    split_rejection(account.and_then(|_| received(&ReadBudget::new(store), user, cursor, limit.clamp(1, MAX_PAGE))))
 }
 
 /// As [`shared`], and also for an access key. A key that is bound to a directory sees only the shares that lead to it.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn reachable_shares(store: &dyn ReadStore, user: UserId, cursor: Option<&str>) -> Asked<Page> {
-    settle(received(&Budget::new(store), user, cursor, MAX_PAGE))
+pub fn reachable_shares(store: &dyn ReadStore, user: UserId, cursor: Option<&str>) -> QueryResult<StatPage> {
+    split_rejection(received(&ReadBudget::new(store), user, cursor, MAX_PAGE))
 }
 
-fn received(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usize) -> Result<Page, Stop> {
-    let cursor = Cursor::read(Paged::Shared, cursor)?;
-    let (receiver, mut describer, mut page) = (Receiver::new(user), Describer::new(store), Page::default());
+fn received(store: &ReadBudget<'_>, user: UserId, cursor: Option<&str>, limit: usize) -> Result<StatPage, RuleError> {
+    let cursor = PageCursor::read(CursorKind::Shared, cursor)?;
+    let (recipient, mut describer, mut page) =
+        (ShareRecipient::new(user), EntryDescriber::new(store), StatPage::default());
     let mut from = FileId(cursor.from);
     loop {
-        let received = receiver.received(store, from, LOOK)?;
-        let full = received.len() == LOOK;
+        let received = recipient.received(store, from, SCAN_BATCH)?;
+        let full = received.len() == SCAN_BATCH;
         for file in received {
             if page.stats.len() == limit || store.is_spent() {
-                page.next = Some(Cursor::new(Paged::Shared, file.0, Vec::new()).write());
+                page.next = Some(PageCursor::new(CursorKind::Shared, file.0, Vec::new()).write());
                 return Ok(page);
             }
             from = FileId(file.0.saturating_add(1));
             // Skip entries in the trash, and the user's own entries that are shared with one of the user's groups.
-            let Ok((reached, _)) = settle(rules::reach_or_pass(store, user, &FileRef::Id(file)))? else { continue };
-            if reached.inherited.is_none() && reached.entry.owner != user {
-                page.stats.push(describer.stat(&reached.entry, reached.path, reached.access)?);
+            let Ok((resolved, _)) = split_rejection(rules::resolve_or_scope_ancestor(store, user, &FileRef::Id(file)))?
+            else {
+                continue;
+            };
+            if resolved.inherited.is_none() && resolved.entry.owner != user {
+                page.stats.push(describer.stat(&resolved.entry, resolved.path, resolved.access)?);
             }
         }
         if !full {

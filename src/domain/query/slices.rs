@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use super::Asked;
-use crate::posix::Edit;
+use super::QueryResult;
+use crate::posix::ContentEdit;
 use crate::record::Record as _;
 use crate::response::ContentStat;
 use crate::rows::{Content, FileVersion, PatchedFile, Slice};
-use crate::rules::{self, Describer, Tokens};
-use crate::stop::settle;
+use crate::rule_error::split_rejection;
+use crate::rules::{self, EntryDescriber, LockTokens};
 use crate::tables::{self, keys};
 use crate::terms::{FileRef, LockProof};
 use crate::{ContentId, Fault, FileId, ReadStore, Table, UserId, Version};
@@ -21,26 +21,27 @@ pub fn content(store: &dyn ReadStore, id: ContentId) -> Result<Option<Content>, 
     tables::content(store, id)
 }
 
-/// The first `limit` data slices of a content in `range`, cut to that range. The gaps between them are zeros, and so is the rest
-/// of the range if there are fewer than `limit`. An unpatched content is one slice of itself. A missing row is a rejection.
+/// The first `limit` data slices of a content in `range`, cut to that range. The gaps between them are zeros, and so is
+/// the rest of the range if there are fewer than `limit`. An unpatched content is one slice of itself. A missing row is
+/// a rejection.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn slices(store: &dyn ReadStore, id: ContentId, range: &Range<u64>, limit: usize) -> Asked<Vec<Slice>> {
-    let content = tables::known_content(store, id);
-    settle(content.and_then(|content| tables::slices_in(store, &tables::as_tree(id, content), range, limit)))
+pub fn slices(store: &dyn ReadStore, id: ContentId, range: &Range<u64>, limit: usize) -> QueryResult<Vec<Slice>> {
+    let content = tables::require_content(store, id);
+    split_rejection(content.and_then(|content| tables::slices_in(store, &tables::as_tree(id, content), range, limit)))
 }
 
 /// The content of a draft, with version 0.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn draft(store: &dyn ReadStore, user: UserId, id: u64) -> Asked<ContentStat> {
-    settle(rules::own_draft(store, user, id).and_then(|draft| {
+pub fn draft(store: &dyn ReadStore, user: UserId, id: u64) -> QueryResult<ContentStat> {
+    split_rejection(rules::own_draft(store, user, id).and_then(|draft| {
         rules::denied_operations::check_draft_read(store, user, draft.file_id)?;
         let blank = FileVersion::delete_marker(Version(0), user);
         let version = FileVersion { content_id: draft.content_id, size: draft.size, marker: false, ..blank };
-        Ok(Describer::new(store).content(&version)?)
+        Ok(EntryDescriber::new(store).content(&version)?)
     }))
 }
 
@@ -53,11 +54,13 @@ pub fn precheck_patch(
     user: UserId,
     file: &FileRef,
     lock: Option<&LockProof>,
-    edit: &Edit,
-) -> Asked<()> {
-    settle(rules::allow_update(store, user, file, None, Tokens { relied: lock, shown: &[] }).and_then(|reached| {
-        rules::check_edit(edit, reached.entry.file().map_or(0, |file| file.current.size)).map(drop)
-    }))
+    edit: &ContentEdit,
+) -> QueryResult<()> {
+    split_rejection(
+        rules::allow_update(store, user, file, None, LockTokens { required: lock, presented: &[] }).and_then(
+            |resolved| rules::check_edit(edit, resolved.entry.file().map_or(0, |file| file.current.size)).map(drop),
+        ),
+    )
 }
 
 /// A file that may need compaction or a digest.
@@ -74,7 +77,7 @@ pub struct PatchedStat {
 /// # Errors
 /// When the storage fails.
 pub fn patched_files(store: &dyn ReadStore, from: FileId, limit: usize) -> Result<Vec<PatchedStat>, Fault> {
-    let (mut found, mut describer) = (Vec::new(), Describer::new(store));
+    let (mut found, mut describer) = (Vec::new(), EntryDescriber::new(store));
     for (key, value) in store.scan(Table::Patched, &keys::entry(from), None, limit)? {
         let file_id = FileId(keys::read_u64(&key, Table::Patched)?);
         let entry = tables::entry(store, file_id)?.filter(|entry| !entry.deleted);

@@ -1,15 +1,15 @@
 //! Queries for unfinished uploads and for the extents of contents.
 
-use super::budget::Budget;
-use super::cursor::{Cursor, Paged};
-use super::{Asked, MAX_PAGE};
+use super::budget::ReadBudget;
+use super::cursor::{CursorKind, PageCursor};
+use super::{MAX_PAGE, QueryResult};
 use crate::iam::Action;
 use crate::response::Stat;
-use crate::rows::{ContentState, Extent, Layout, Upload};
-use crate::rules::{self, Describer};
-use crate::stop::{Stop, reject, settle};
+use crate::rows::{ContentLayout, ContentState, Extent, Upload};
+use crate::rule_error::{RuleError, reject, split_rejection};
+use crate::rules::{self, EntryDescriber};
 use crate::tables;
-use crate::terms::{FileRef, Purpose};
+use crate::terms::{FileRef, UploadPurpose};
 use crate::{ContentId, ExtentAt, Fault, ReadStore, RejectionKind, ServerId, UserId, idempotency};
 
 /// An upload as its user sees it.
@@ -37,23 +37,23 @@ pub struct UploadPage {
 
 /// # Errors
 /// When the storage fails.
-pub fn upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Asked<UploadStat> {
-    settle(find_upload(store, user, id))
+pub fn upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> QueryResult<UploadStat> {
+    split_rejection(find_upload(store, user, id))
 }
 
 /// Checks that the user has an unfinished sequential or multipart upload with this id.
 ///
 /// # Errors
 /// When the storage fails.
-pub fn has_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Asked<()> {
-    settle(rules::known_upload(store, user, id).map(drop))
+pub fn has_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> QueryResult<()> {
+    split_rejection(rules::require_upload(store, user, id).map(drop))
 }
 
-fn find_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<UploadStat, Stop> {
-    let upload = rules::known_stream(store, user, id)?;
+fn find_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<UploadStat, RuleError> {
+    let upload = rules::require_sequential_upload(store, user, id)?;
     rules::check_not_link(store, store.scope())?;
     rules::denied_operations::check_upload(store, user, &upload, Action::PutObject)?;
-    Ok(described(store, id, upload)?)
+    Ok(upload_stat(store, id, upload)?)
 }
 
 /// The file that an upload has become, and the upload's size. While the completion is recorded, this is the file as the
@@ -62,22 +62,22 @@ fn find_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Upl
 /// # Errors
 /// When the storage fails.
 pub fn finished(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Option<(Stat, u64)>, Fault> {
-    if let Some(done) = tables::operation(store, user, &idempotency::completion(id))? {
-        let stat = super::parts::completed_file(store, user, id, &done)?;
+    if let Some(record) = tables::operation(store, user, &idempotency::completion_key(id))? {
+        let stat = super::parts::completed_file(store, user, id, &record)?;
         let size = stat.as_ref().and_then(|stat| stat.content.as_ref()).map(|content| content.size);
         return Ok(stat.zip(size));
     }
     let content = tables::content(store, id)?.filter(|content| content.state == ContentState::Sealed);
     let Some(content) = content else { return Ok(None) };
-    let reached = match settle(rules::reach_id(store, user, content.made_for))? {
-        Ok(reached) => reached,
+    let resolved = match split_rejection(rules::resolve_id(store, user, content.made_for))? {
+        Ok(resolved) => resolved,
         Err(_) => return Ok(None),
     };
-    let stat = Describer::new(store).stat(&reached.entry, reached.path, reached.access)?;
+    let stat = EntryDescriber::new(store).stat(&resolved.entry, resolved.path, resolved.access)?;
     Ok(Some((stat, content.size())))
 }
 
-fn described(store: &dyn ReadStore, upload_id: ContentId, upload: Upload) -> Result<UploadStat, Fault> {
+fn upload_stat(store: &dyn ReadStore, upload_id: ContentId, upload: Upload) -> Result<UploadStat, Fault> {
     if let Some(parts) = &upload.parts {
         let (size, extents) = (parts.bytes, 0);
         return Ok(UploadStat { upload_id, upload, size, extents });
@@ -91,13 +91,18 @@ fn described(store: &dyn ReadStore, upload_id: ContentId, upload: Upload) -> Res
 ///
 /// # Errors
 /// When the storage fails.
-pub fn uploads(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Asked<UploadPage> {
-    settle(upload_page(store, user, cursor, limit.clamp(1, MAX_PAGE)))
+pub fn uploads(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> QueryResult<UploadPage> {
+    split_rejection(upload_page(store, user, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
-fn upload_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Result<UploadPage, Stop> {
-    let store = &Budget::new(store);
-    let cursor = Cursor::read(Paged::Uploads, cursor)?;
+fn upload_page(
+    store: &dyn ReadStore,
+    user: UserId,
+    cursor: Option<&str>,
+    limit: usize,
+) -> Result<UploadPage, RuleError> {
+    let store = &ReadBudget::new(store);
+    let cursor = PageCursor::read(CursorKind::Uploads, cursor)?;
     rules::caller(store, user)?;
     rules::check_not_link(store, store.scope())?;
     let after = cursor.after.first().and_then(|id| ContentId::parse(id));
@@ -105,25 +110,25 @@ fn upload_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit:
     let mut page = UploadPage::default();
     if rows.len() > limit {
         rows.truncate(limit);
-        page.next = rows.last().map(|(id, _)| Cursor::new(Paged::Uploads, 0, vec![id.to_string()]).write());
+        page.next = rows.last().map(|(id, _)| PageCursor::new(CursorKind::Uploads, 0, vec![id.to_string()]).write());
     }
     // A bucket policy or ACL that allows the listing shows all of the owner's uploads to that bucket.
     // A key that is bound to a directory inside it sees only its own.
     let scope = store.scope().filter(|scope| scope.is_delegated() && scope.bound_to == scope.authorized_in);
-    let bucket = scope.and_then(|scope| scope.bound_to).map(|id| tables::known_entry(store, id)).transpose()?;
+    let bucket = scope.and_then(|scope| scope.bound_to).map(|id| tables::require_entry(store, id)).transpose()?;
     let is_listed = |upload: &Upload| match (&bucket, &upload.purpose) {
-        (Some(bucket), Purpose::Write { at, .. }) if at.owner.is_none() => {
+        (Some(bucket), UploadPurpose::Write { at, .. }) if at.owner.is_none() => {
             at.path.components().first() == Some(&bucket.name)
         }
-        _ => rules::is_in_reach(store, user, upload),
+        _ => rules::is_upload_in_scope(store, user, upload),
     };
     let mut filter = rules::denied_operations::UploadFilter::default();
     for (id, upload) in rows.into_iter().filter(|(_, upload)| is_listed(upload)) {
         if !filter.hides(store, user, &upload)? {
-            page.uploads.push(described(store, id, upload)?);
+            page.uploads.push(upload_stat(store, id, upload)?);
         }
         if store.is_spent() {
-            page.next = Some(Cursor::new(Paged::Uploads, 0, vec![id.to_string()]).write());
+            page.next = Some(PageCursor::new(CursorKind::Uploads, 0, vec![id.to_string()]).write());
             break;
         }
     }
@@ -146,9 +151,9 @@ pub struct ExtentStat {
 /// When the storage fails.
 pub fn extents(store: &dyn ReadStore, id: ContentId, offset: u64, limit: usize) -> Result<Vec<ExtentStat>, Fault> {
     let found = match tables::content(store, id)?.map(|content| content.layout) {
-        Some(Layout::One(extent)) if offset < extent.size.max(1) => vec![(id.start(), extent)],
-        Some(Layout::Many(_)) => tables::extents_from(store, ExtentAt { content_id: id, offset }, limit)?,
-        Some(Layout::Pieces(_)) => return super::parts::extents_of_pieces(store, id, offset, limit),
+        Some(ContentLayout::One(extent)) if offset < extent.size.max(1) => vec![(id.start(), extent)],
+        Some(ContentLayout::Many(_)) => tables::extents_from(store, ExtentAt { content_id: id, offset }, limit)?,
+        Some(ContentLayout::Pieces(_)) => return super::parts::extents_of_pieces(store, id, offset, limit),
         _ => Vec::new(),
     };
     found
@@ -191,8 +196,8 @@ pub fn file_extents(
     file: &FileRef,
     cursor: Option<&str>,
     limit: usize,
-) -> Asked<ExtentPage> {
-    settle(extent_page(store, user, file, cursor, limit.clamp(1, MAX_PAGE)))
+) -> QueryResult<ExtentPage> {
+    split_rejection(extent_page(store, user, file, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
 fn extent_page(
@@ -201,10 +206,10 @@ fn extent_page(
     file: &FileRef,
     cursor: Option<&str>,
     limit: usize,
-) -> Result<ExtentPage, Stop> {
-    let cursor = Cursor::read(Paged::Extents, cursor)?;
-    let reached = rules::reach(store, user, file)?;
-    let Some(file) = reached.entry.file() else {
+) -> Result<ExtentPage, RuleError> {
+    let cursor = PageCursor::read(CursorKind::Extents, cursor)?;
+    let resolved = rules::resolve(store, user, file)?;
+    let Some(file) = resolved.entry.file() else {
         return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have content"));
     };
     if file.current.size > 0 && tables::content(store, file.current.content_id)?.is_some_and(|it| it.is_patched()) {
@@ -215,7 +220,7 @@ fn extent_page(
     let mut found = extents(store, file.current.content_id, cursor.from, limit + 1)?;
     let mut page = ExtentPage::default();
     if found.len() > limit {
-        page.next = found.get(limit).map(|next| Cursor::new(Paged::Extents, next.offset, Vec::new()).write());
+        page.next = found.get(limit).map(|next| PageCursor::new(CursorKind::Extents, next.offset, Vec::new()).write());
         found.truncate(limit);
     }
     page.extents = found;

@@ -1,13 +1,13 @@
 //! Queries for old versions, the trash and quota usage.
 
-use super::cursor::{Cursor, Paged};
+use super::cursor::{CursorKind, PageCursor};
 use super::object_versions::{check_file_history, no_version};
-use super::{Asked, MAX_PAGE};
+use super::{MAX_PAGE, QueryResult};
 use crate::iam::Action;
 use crate::response::Stat;
 use crate::rows::{Entry, File, FileVersion, Usage};
-use crate::rules::{self, Describer, Reached};
-use crate::stop::{Stop, reject, settle};
+use crate::rule_error::{RuleError, reject, split_rejection};
+use crate::rules::{self, EntryDescriber, ResolvedEntry};
 use crate::tables::{self, keys};
 use crate::terms::{FileRef, Policy};
 use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, Version, WallTime};
@@ -26,7 +26,8 @@ pub struct VersionStat {
     /// A username.
     pub made_by: String,
     pub made_at: WallTime,
-    /// Until when it is kept: `None` for the current version, and the year 9999 if a versioned bucket keeps it indefinitely.
+    /// Until when it is kept: `None` for the current version, and the year 9999 if a versioned bucket keeps it
+    /// indefinitely.
     pub kept_until: Option<WallTime>,
 }
 
@@ -69,17 +70,22 @@ pub struct UsageStat {
 
 /// Resolves a file and checks that the user may read its history. Old versions may hold data that a reader was not
 /// meant to see.
-fn history(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<(Reached, File), Stop> {
-    let reached = rules::reach(store, user, file)?;
-    let Some(file) = reached.entry.file().cloned() else {
+fn resolve_for_history(
+    store: &dyn ReadStore,
+    user: UserId,
+    file: &FileRef,
+) -> Result<(ResolvedEntry, File), RuleError> {
+    let resolved = rules::resolve(store, user, file)?;
+    let Some(file) = resolved.entry.file().cloned() else {
         return Err(reject(RejectionKind::InvalidRequest, "this is a directory: only files have versions"));
     };
-    check_file_history(store, user, &reached)?;
-    rules::check_not_denied(store, user, &reached, Action::GetObjectVersion)?;
-    Ok((reached, file))
+    check_file_history(store, user, &resolved)?;
+    rules::check_not_denied(store, user, &resolved, Action::GetObjectVersion)?;
+    Ok((resolved, file))
 }
 
-/// The versions of a file, the newest first. Delete markers are left out, so a page may be short and still have a successor.
+/// The versions of a file, the newest first. Delete markers are left out, so a page may be short and still have a
+/// successor.
 ///
 /// # Errors
 /// When the storage fails.
@@ -89,8 +95,8 @@ pub fn versions(
     file: &FileRef,
     cursor: Option<&str>,
     limit: usize,
-) -> Asked<VersionPage> {
-    settle(version_page(store, user, file, cursor, limit.clamp(1, MAX_PAGE)))
+) -> QueryResult<VersionPage> {
+    split_rejection(version_page(store, user, file, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
 fn version_page(
@@ -99,33 +105,33 @@ fn version_page(
     file: &FileRef,
     cursor: Option<&str>,
     limit: usize,
-) -> Result<VersionPage, Stop> {
-    let cursor = Cursor::read(Paged::Versions, cursor)?;
-    let (reached, file) = history(store, user, file)?;
-    rules::denied_operations::check_version_listing(store, user, &reached)?;
-    let mut names = Describer::new(store);
+) -> Result<VersionPage, RuleError> {
+    let cursor = PageCursor::read(CursorKind::Versions, cursor)?;
+    let (resolved, file) = resolve_for_history(store, user, file)?;
+    rules::denied_operations::check_version_listing(store, user, &resolved)?;
+    let mut describer = EntryDescriber::new(store);
     let mut page = VersionPage::default();
     let mut below = Version(cursor.from);
     if cursor.from == 0 {
         below = file.current.version;
-        page.versions.push(shown(&mut names, file.current, reached.entry.modified_at, None)?);
+        page.versions.push(version_stat(&mut describer, file.current, resolved.entry.modified_at, None)?);
     }
-    let room = limit - page.versions.len();
-    let mut older = tables::versions_below(store, reached.entry.file_id, below, room + 1)?;
-    if older.len() > room {
-        older.truncate(room);
+    let remaining = limit - page.versions.len();
+    let mut older = tables::versions_below(store, resolved.entry.file_id, below, remaining + 1)?;
+    if older.len() > remaining {
+        older.truncate(remaining);
         let last = older.last().map_or(below, |last| last.file.version);
-        page.next = Some(Cursor::new(Paged::Versions, last.0, Vec::new()).write());
+        page.next = Some(PageCursor::new(CursorKind::Versions, last.0, Vec::new()).write());
     }
     for old in older.into_iter().filter(|old| !old.file.marker) {
         let kept_until = Some(if old.expires() { old.wall_until } else { INDEFINITELY });
-        page.versions.push(shown(&mut names, old.file, old.made_at, kept_until)?);
+        page.versions.push(version_stat(&mut describer, old.file, old.made_at, kept_until)?);
     }
     Ok(page)
 }
 
-fn shown(
-    names: &mut Describer<'_>,
+fn version_stat(
+    describer: &mut EntryDescriber<'_>,
     file: FileVersion,
     made_at: WallTime,
     kept_until: Option<WallTime>,
@@ -135,7 +141,7 @@ fn shown(
         size: file.size,
         sha256: file.sha256,
         content_type: file.content_type,
-        made_by: names.username(file.made_by)?,
+        made_by: describer.username(file.made_by)?,
         made_at,
         kept_until,
     })
@@ -145,22 +151,22 @@ fn shown(
 ///
 /// # Errors
 /// When the storage fails.
-pub fn stat_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Version) -> Asked<Stat> {
-    settle(find_version(store, user, file, version))
+pub fn stat_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Version) -> QueryResult<Stat> {
+    split_rejection(find_version(store, user, file, version))
 }
 
-fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Version) -> Result<Stat, Stop> {
-    let mut names = Describer::new(store);
+fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Version) -> Result<Stat, RuleError> {
+    let mut describer = EntryDescriber::new(store);
     // Read access is enough to request the current version by its number.
-    let reached = rules::reach(store, user, file)?;
-    let is_current = reached.entry.file().is_some_and(|file| file.current.version == version);
-    let mut stat = names.stat(&reached.entry, reached.path, reached.access)?;
+    let resolved = rules::resolve(store, user, file)?;
+    let is_current = resolved.entry.file().is_some_and(|file| file.current.version == version);
+    let mut stat = describer.stat(&resolved.entry, resolved.path, resolved.access)?;
     if !is_current {
-        let (reached, _) = history(store, user, file)?;
-        let old = tables::version(store, reached.entry.file_id, version)?;
+        let (resolved, _) = resolve_for_history(store, user, file)?;
+        let old = tables::version(store, resolved.entry.file_id, version)?;
         let old = old.filter(|old| !old.file.marker).ok_or_else(no_version)?;
-        rules::denied_operations::check_old_version(store, user, &reached, &old.file)?;
-        stat.content = Some(names.content(&old.file)?);
+        rules::denied_operations::check_old_version(store, user, &resolved, &old.file)?;
+        stat.content = Some(describer.content(&old.file)?);
         stat.modified_at = old.made_at;
     }
     Ok(stat)
@@ -170,31 +176,31 @@ fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Ve
 ///
 /// # Errors
 /// When the storage fails.
-pub fn trash(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Asked<TrashPage> {
-    settle(trash_page(store, user, cursor, limit.clamp(1, MAX_PAGE)))
+pub fn trash(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> QueryResult<TrashPage> {
+    split_rejection(trash_page(store, user, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
-fn trash_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Result<TrashPage, Stop> {
-    let cursor = Cursor::read(Paged::Trash, cursor)?;
-    rules::account(store, user)?;
+fn trash_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: usize) -> Result<TrashPage, RuleError> {
+    let cursor = PageCursor::read(CursorKind::Trash, cursor)?;
+    rules::logged_in_account(store, user)?;
     let from = cursor.after.first().and_then(|id| id.parse().ok()).map(FileId);
     let from = from.map(|file| keys::after(&keys::trashed(user, ClusterTime(cursor.from), file)));
     let mut rows = tables::trash_of(store, user, &from.unwrap_or_default(), limit + 1)?;
     let mut page = TrashPage::default();
     if rows.len() > limit {
         rows.truncate(limit);
-        page.next = rows
-            .last()
-            .map(|(deleted_at, file, _)| Cursor::new(Paged::Trash, deleted_at.0, vec![file.0.to_string()]).write());
+        page.next = rows.last().map(|(deleted_at, file, _)| {
+            PageCursor::new(CursorKind::Trash, deleted_at.0, vec![file.0.to_string()]).write()
+        });
     }
-    let mut names = Describer::new(store);
+    let mut describer = EntryDescriber::new(store);
     for (_, file_id, row) in rows {
         let entry = tables::entry(store, file_id)?;
         page.entries.push(TrashStat {
             file_id,
             path: row.path,
             size: entry.as_ref().and_then(Entry::file).map(|file| file.current.size),
-            deleted_by: names.username(row.deleted_by)?,
+            deleted_by: describer.username(row.deleted_by)?,
             deleted_at: row.wall_deleted_at,
             kept_until: row.wall_until,
         });

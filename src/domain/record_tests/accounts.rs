@@ -2,12 +2,14 @@
 
 use super::*;
 use crate::AccessKey;
-use crate::rows::{AuditRow, AuditState, Identity, Invite, LinkTerms, NO_PASSWORD, OneTimeCode, ProgramKey, Removal};
-use crate::terms::{Admission, PasswordProof, SignupMode};
+use crate::rows::{
+    AccessKeyRow, AccountRemoval, AuditRow, AuditState, Invite, LinkTerms, NO_PASSWORD, OidcIdentity, OneTimeCode,
+};
+use crate::terms::{PasswordProof, SignupAdmission, SignupMode};
 
 /// A session in the older format, without details of the client.
-pub(super) fn session() -> Token {
-    Token {
+pub(super) fn session() -> SessionRow {
+    SessionRow {
         user: UserId(1),
         expires_at: ClusterTime(2),
         wall_expires_at: WallTime(3),
@@ -19,8 +21,8 @@ pub(super) fn session() -> Token {
     }
 }
 
-fn identity() -> Identity {
-    Identity { issuer: "https://login.example.org".to_owned(), subject: "24400320".to_owned() }
+fn identity() -> OidcIdentity {
+    OidcIdentity { issuer: "https://login.example.org".to_owned(), subject: "24400320".to_owned() }
 }
 
 pub(super) fn ada() -> User {
@@ -40,7 +42,7 @@ pub(super) fn ada() -> User {
     }
 }
 
-pub(super) fn rows(golden: &mut Golden) {
+pub(super) fn rows(golden: &mut GoldenRecords) {
     let code = Some(OneTimeCode { hash: digest(7), expires_at: ClusterTime(2) });
     let user = User {
         user_id: UserId(2),
@@ -61,9 +63,9 @@ pub(super) fn rows(golden: &mut Golden) {
         User { identity: Some(identity()), admin: true, admin_by_issuer: true, disabled: false, code: None, ..user };
     golden.add("row.user.identified", &user);
     golden.add("row.user.unused", &User { unused_until: Some(ClusterTime(9)), ..user });
-    let removal = Removal { heir: UserId(1), root: FileId(3), files: 4, through: None, walked: false };
+    let removal = AccountRemoval { heir: UserId(1), root: FileId(3), files: 4, through: None, walked: false };
     golden.add("row.removal", &removal);
-    golden.add("row.removal.through", &Removal { through: Some(vec![1, 2]), walked: true, ..removal });
+    golden.add("row.removal.through", &AccountRemoval { through: Some(vec![1, 2]), walked: true, ..removal });
     let audited = AuditRow {
         at: ClusterTime(1),
         wall: WallTime(2),
@@ -78,7 +80,7 @@ pub(super) fn rows(golden: &mut Golden) {
     golden.add("row.audit", &audited);
     golden.add("row.audit.key", &AuditRow { key: Some(AccessKey(1 << 100)), ..audited });
     golden.add("row.audit.state", &AuditState { first: 1, next: 2, bytes: 3, head: digest(8) });
-    let told = Token {
+    let with_client = SessionRow {
         wall_created_at: WallTime(4),
         seen_at: ClusterTime(5),
         wall_seen_at: WallTime(6),
@@ -86,8 +88,8 @@ pub(super) fn rows(golden: &mut Golden) {
         agent: "curl".to_owned(),
         ..session()
     };
-    golden.add("row.session.told", &told);
-    let key = ProgramKey {
+    golden.add("row.session.told", &with_client);
+    let key = AccessKeyRow {
         user: UserId(1),
         name: "backup of the laptop".to_owned(),
         bound_to: Some(FileId(12)),
@@ -103,17 +105,17 @@ pub(super) fn rows(golden: &mut Golden) {
         bound_deletions: 0,
     };
     golden.add("row.access_key", &key);
-    golden.add("row.access_key.revived", &ProgramKey { bound_deletions: 1, ..key.clone() });
-    let imported = ProgramKey { manage: true, imported_id: Some("minio".to_owned()), ..key.clone() };
+    golden.add("row.access_key.revived", &AccessKeyRow { bound_deletions: 1, ..key.clone() });
+    let imported = AccessKeyRow { manage: true, imported_id: Some("minio".to_owned()), ..key.clone() };
     golden.add("row.access_key.imported", &imported);
     let terms =
         LinkTerms { password_hash: Some("$argon2id$".to_owned()), downloads: Some(3), downloaded: 1, uploads: None };
-    golden.add("row.access_key.link", &ProgramKey { terms: Some(terms), ..key.clone() });
+    golden.add("row.access_key.link", &AccessKeyRow { terms: Some(terms), ..key.clone() });
     let uploads = Some(crate::rows::UploadTerms { max_files: 4, max_bytes: 5, files: 1, bytes: 2 });
     let terms = Some(LinkTerms { uploads, ..LinkTerms::default() });
-    golden.add("row.access_key.upload_link", &ProgramKey { terms, permission: Permission::Write, ..key.clone() });
+    golden.add("row.access_key.upload_link", &AccessKeyRow { terms, permission: Permission::Write, ..key.clone() });
     let (expires_at, wall_expires_at) = (None, None);
-    let bare = ProgramKey { bound_to: None, expires_at, wall_expires_at, wall_seen_at: None, ..key };
+    let bare = AccessKeyRow { bound_to: None, expires_at, wall_expires_at, wall_seen_at: None, ..key };
     golden.add("row.access_key.bare", &bare);
     let (expires_at, wall_expires_at) = (ClusterTime(2), WallTime(3));
     golden.add("row.invite", &Invite { made_by: UserId(1), expires_at, wall_expires_at });
@@ -122,10 +124,12 @@ pub(super) fn rows(golden: &mut Golden) {
     }
 }
 
-pub(super) fn commands(golden: &mut Golden) {
+pub(super) fn commands(golden: &mut GoldenRecords) {
     let (user, hash) = (UserId(1), digest(6));
     let (username, password_hash) = ("ada".to_owned(), "$argon2id$".to_owned());
-    for (name, by) in [("setup", Admission::Setup), ("open", Admission::Open), ("invite", Admission::Invite(hash))] {
+    for (name, by) in
+        [("setup", SignupAdmission::Setup), ("open", SignupAdmission::Open), ("invite", SignupAdmission::Invite(hash))]
+    {
         let (username, password_hash) = (username.clone(), password_hash.clone());
         golden.command(&format!("enroll.{name}"), command::Enroll { username, password_hash, by }.into());
     }
@@ -209,10 +213,10 @@ pub(super) fn commands(golden: &mut Golden) {
         key: Some("a/b".to_owned()),
         version: Some(crate::rows::VersionId::Null),
         actions: vec![crate::iam::Action::PutObject],
-        context: Some(crate::iam::Context::without_connection()),
+        context: Some(crate::iam::ConditionContext::without_connection()),
         is_delegated: true,
     };
     golden.add("command.by_permit", &Proposal { key: None, permit: Some(Box::new(permit)), ..by_key });
-    golden.answer("key", Ok(Outcome::Key { access_key, expires_at: Some(WallTime(5)) }));
+    golden.result("key", Ok(Outcome::Key { access_key, expires_at: Some(WallTime(5)) }));
     golden.command("reset_admin", command::ResetAdmin { username, password_hash }.into());
 }

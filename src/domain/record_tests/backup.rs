@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) fn records(golden: &mut Golden) {
+pub(super) fn records(golden: &mut GoldenRecords) {
     let (hold_id, backup) = (HoldId(1 << 100), digest(5));
     golden.command("hold", Command::Hold(command::Hold { hold_id, ttl_ms: 60_000, renew: false }));
     golden.command("hold.renew", Command::Hold(command::Hold { hold_id, ttl_ms: 60_000, renew: true }));

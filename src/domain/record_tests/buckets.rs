@@ -7,7 +7,7 @@ use crate::rows::{
     Ownership, PublicAccessBlock, PublishedName, Versioning,
 };
 
-pub(super) fn records(golden: &mut Golden) {
+pub(super) fn records(golden: &mut GoldenRecords) {
     let (user, name) = (UserId(1), || "photos".to_owned());
     let lock =
         ObjectLockSettings { default: Some(DefaultLock { mode: ObjectLockMode::Compliance, days: 0, years: 7 }) };

@@ -1,14 +1,14 @@
 //! S3 folder objects.
 
 use super::*;
-use crate::attributes::{Attributes, NamedText};
+use crate::attributes::{NamedText, VersionAttributes};
 use crate::rows::FolderMetadata;
 
-pub(super) fn records(golden: &mut Golden) {
+pub(super) fn records(golden: &mut GoldenRecords) {
     let tags = vec![NamedText { name: "a".to_owned(), value: "b".to_owned() }];
-    let attributes = Attributes { tags, ..Attributes::default() }.kept();
+    let attributes = VersionAttributes { tags, ..VersionAttributes::default() }.kept();
     let metadata = FolderMetadata { content_type: "application/x-directory".to_owned(), attributes };
-    let directory = entry(EntryKind::Directory(Span::default()));
+    let directory = entry(EntryKind::Directory(SubtreeSpan::default()));
     golden.add("row.directory.folder", &Entry { folder: metadata.clone().stored(), ..directory });
     let (user, directory) = (UserId(1), FileRef::Id(FileId(12)));
     golden.command("put_folder", command::PutFolder { user, at: at(), metadata, exists: Some(false) }.into());

@@ -3,11 +3,11 @@
 use super::*;
 use crate::attributes::NamedText;
 use crate::rows::{
-    BucketDocument, ClockSteps, Expired, Lifecycle, LifecycleCursor, LifecycleDay, LifecycleRule, ScanLevel,
-    ScanPosition,
+    BucketDocument, ClockSteps, ExpiredItem, Lifecycle, LifecycleCursor, LifecycleDay, LifecycleRule,
+    LifecycleScanPosition, ScanLevel,
 };
 
-pub(super) fn records(golden: &mut Golden) {
+pub(super) fn records(golden: &mut GoldenRecords) {
     let rule = LifecycleRule {
         id: "logs".to_owned(),
         enabled: true,
@@ -30,7 +30,7 @@ pub(super) fn records(golden: &mut Golden) {
     let (bucket, file_id, version, successor) = (FileId(3), FileId(12), Version(4), Version(6));
     let cursor = LifecycleCursor {
         levels: vec![ScanLevel { directory: bucket, from: b"name".to_vec() }],
-        within: Some(ScanPosition { file_id, below: version, successor }),
+        within: Some(LifecycleScanPosition { file_id, below: version, successor }),
         upload: b"upload".to_vec(),
     };
     golden.add("row.lifecycle_cursor", &cursor);
@@ -39,10 +39,10 @@ pub(super) fn records(golden: &mut Golden) {
     golden.add("row.clock_steps", &steps);
 
     let due = vec![
-        Expired::Current { file_id, version },
-        Expired::Noncurrent { file_id, version, successor },
-        Expired::Folder { file_id },
-        Expired::Upload { user: UserId(1), upload_id: ContentId(6) },
+        ExpiredItem::Current { file_id, version },
+        ExpiredItem::Noncurrent { file_id, version, successor },
+        ExpiredItem::Folder { file_id },
+        ExpiredItem::Upload { user: UserId(1), upload_id: ContentId(6) },
     ];
     let step = command::ApplyLifecycle { bucket, revision: 9, day: LifecycleDay::REAL, due, next: Some(cursor) };
     golden.command("apply_lifecycle", step.into());

@@ -5,7 +5,7 @@ use crate::rows::{DepthRow, Lock};
 use crate::terms::NewLock;
 use crate::{Depth, LockSeed};
 
-pub(super) fn rows(golden: &mut Golden) {
+pub(super) fn rows(golden: &mut GoldenRecords) {
     let lock = Lock {
         owner: UserId(1),
         mac_hash: digest(4),
@@ -26,7 +26,7 @@ pub(super) fn rows(golden: &mut Golden) {
     golden.add("row.locked_directory", &DepthRow(Depth::Zero));
 }
 
-pub(super) fn commands(golden: &mut Golden) {
+pub(super) fn commands(golden: &mut GoldenRecords) {
     let user = UserId(1);
     golden.command(
         "lock",

@@ -1,19 +1,19 @@
 //! `min_copies`, partial changes of the policy, and the machines of file servers.
 
 use super::*;
-use crate::PolicyAsked;
+use crate::PolicyUpdate;
 use crate::rows::Server;
 
-pub(super) fn records(golden: &mut Golden) {
+pub(super) fn records(golden: &mut GoldenRecords) {
     golden.add("row.policy.min_copies", &Policy { min_copies: Some(2), ..Policy::default() });
     let server = Server::new(ServerId(1), ServerUuid(0xabc), ClusterTime(0));
     golden.add("row.server.machine", &Server { named_machine: "m".to_owned(), ..server });
 
-    let values = PolicyAsked {
+    let values = PolicyUpdate {
         trash_ms: Some(0),
         garbage_quarantine_ms: Some(5),
         min_copies: Some(2),
-        ..PolicyAsked::default()
+        ..PolicyUpdate::default()
     };
     golden.command("change_policy", command::ChangePolicy { admin: UserId(1), values }.into());
     let server = command::RegisterServer {

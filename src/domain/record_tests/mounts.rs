@@ -3,11 +3,11 @@
 use super::*;
 use crate::Md5;
 use crate::attributes::{self, NamedText};
-use crate::posix::{ByteRange, ChildRef, Edit, Inode, InodeKind, Nanos, Posix, PosixChange};
+use crate::posix::{ByteRange, ChildRef, ContentEdit, Inode, InodeKind, PosixAttributes, PosixChange, UnixNanos};
 use crate::rows::{
-    Content, ContentState, Delivery, Draft, Event, EventCause, EventFile, EventKind, EventMetadata, EventPlace, Feed,
-    FileVersion, Layout, Lease, Lineage, NotificationRule, Notifications, PatchedFile, RangeLock, RangeLocks, Slice,
-    Slices, VersionId,
+    Content, ContentLayout, ContentState, DeliveryCursor, Draft, EventCause, EventFile, EventKind, EventLocation,
+    EventMetadata, Feed, FeedEvent, FileVersion, Lease, NotificationRule, Notifications, PatchLineage, PatchedFile,
+    RangeLock, RangeLocks, Slice, SliceNode, VersionId,
 };
 use crate::terms::NewExtent;
 
@@ -21,7 +21,7 @@ fn rules() -> Vec<NotificationRule> {
     vec![NotificationRule { id, target, arn, events: vec![event], prefix, suffix }]
 }
 
-pub(super) fn records(golden: &mut Golden) {
+pub(super) fn records(golden: &mut GoldenRecords) {
     inodes(golden);
     patches(golden);
     feeds(golden);
@@ -32,31 +32,31 @@ pub(super) fn records(golden: &mut Golden) {
     }
 }
 
-fn inodes(golden: &mut Golden) {
+fn inodes(golden: &mut GoldenRecords) {
     use InodeKind::*;
-    let (mode, uid, gid, [atime, mtime, ctime]) = (Some(0o755), Some(0), Some(4), [-6, 7, 8].map(Nanos));
-    let posix = Posix { kind: Directory, mode, uid, gid, rdev: 5, atime, mtime, ctime, version: Version(9) };
+    let (mode, uid, gid, [atime, mtime, ctime]) = (Some(0o755), Some(0), Some(4), [-6, 7, 8].map(UnixNanos));
+    let posix = PosixAttributes { kind: Directory, mode, uid, gid, rdev: 5, atime, mtime, ctime, version: Version(9) };
     for kind in [File, Symlink, Fifo, Socket, CharDevice, BlockDevice] {
-        golden.add(&format!("row.posix.{kind:?}"), &Posix { kind, ..posix });
+        golden.add(&format!("row.posix.{kind:?}"), &PosixAttributes { kind, ..posix });
     }
     golden.add(
         "row.directory.posix",
-        &Entry { posix: Some(Box::new(posix)), ..entry(EntryKind::Directory(Span::default())) },
+        &Entry { posix: Some(Box::new(posix)), ..entry(EntryKind::Directory(SubtreeSpan::default())) },
     );
-    golden.answer("stat.posix", Ok(Outcome::Stat(Box::new(Stat { posix: Some(Box::new(posix)), ..stat(false) }))));
+    golden.result("stat.posix", Ok(Outcome::Stat(Box::new(Stat { posix: Some(Box::new(posix)), ..stat(false) }))));
     let (file_id, name, origin) = (FileId(12), "a".to_owned(), Version(5));
     let inode =
         Inode { file_id, name, posix, size: 4, origin, writable: true, has_properties: true, subdirectories: None };
     let directory = Inode { subdirectories: Some(2), ..inode.clone() };
-    golden.answer("inode.directory", Ok(Outcome::Inode { inode: Box::new(directory), parents: Vec::new() }));
-    golden.answer("inode", Ok(Outcome::Inode { inode: Box::new(inode.clone()), parents: vec![inode] }));
-    golden.answer("handle", Ok(Outcome::Handle { id: 1, size: 2 }));
-    golden.answer("rejected.TooLarge", Err(Rejection { kind: RejectionKind::TooLarge, detail: "why".to_owned() }));
+    golden.result("inode.directory", Ok(Outcome::Inode { inode: Box::new(directory), parents: Vec::new() }));
+    golden.result("inode", Ok(Outcome::Inode { inode: Box::new(inode.clone()), parents: vec![inode] }));
+    golden.result("handle", Ok(Outcome::Handle { id: 1, size: 2 }));
+    golden.result("rejected.TooLarge", Err(Rejection { kind: RejectionKind::TooLarge, detail: "why".to_owned() }));
 }
 
-fn patches(golden: &mut Golden) {
+fn patches(golden: &mut GoldenRecords) {
     let (key, file_id, expires_at) = (Some(crate::AccessKey(1)), FileId(12), ClusterTime(10));
-    let layout = Layout::Slices(Slices { size: 9, level: 1, slices: vec![SLICE] });
+    let layout = ContentLayout::Slices(SliceNode { size: 9, level: 1, slices: vec![SLICE] });
     golden.add(
         "row.content.slices",
         &Content {
@@ -70,7 +70,7 @@ fn patches(golden: &mut Golden) {
             replaced: None,
         },
     );
-    let lineage = Some(Lineage { origin: Version(1), writer: 2 });
+    let lineage = Some(PatchLineage { origin: Version(1), writer: 2 });
     golden.add("row.version.patched", &FileVersion { lineage, shared: 10, ..versions::version() });
     golden.add("row.patched", &PATCHED);
     let (owner, base, content_id) = (UserId(3), Some(Version(4)), ContentId(5));
@@ -84,22 +84,22 @@ fn patches(golden: &mut Golden) {
     golden.add("row.range_locks", &RangeLocks { locks: vec![LOCK] });
 }
 
-fn feeds(golden: &mut Golden) {
+fn feeds(golden: &mut GoldenRecords) {
     use EventKind::*;
     golden.add("row.feed", &Feed { epoch: 1, first: 2, next: 3, bytes: 4, expires_at: ClusterTime(5) });
-    let deliveries = vec![Delivery { target: "hook".to_owned(), next: 2 }];
+    let deliveries = vec![DeliveryCursor { target: "hook".to_owned(), next: 2 }];
     golden.add("row.notifications", &Notifications { rules: rules(), deliveries });
     let mut causes =
         [EventCause::Copy, EventCause::Lifecycle, EventCause::DeletedVersion, EventCause::Multipart].into_iter();
     for kind in [Created, Updated, Moved, Deleted, Attributes, Grants, History] {
-        let [place, from] = ["/a", "/b"].map(|text| EventPlace { path: path(text), above: vec![FileId(2)] });
+        let [place, from] = ["/a", "/b"].map(|text| EventLocation { path: path(text), above: vec![FileId(2)] });
         let (version, version_id) = (Version(1), VersionId::Null);
         let file = Some(EventFile { version, size: 2, md5: Some(Md5(3)), parts: 4, version_id, marker: true });
         let (at, by, cause, revoked) = (WallTime(6), UserId(7), causes.next(), vec![UserId(9)]);
         let removed = (kind == History).then_some(version_id);
         let headers = vec![NamedText { name: "a".to_owned(), value: "b".to_owned() }];
         let metadata = removed.map(|_| EventMetadata { content_type: "c/d".to_owned(), headers, etag: "e".to_owned() });
-        let event = Event {
+        let event = FeedEvent {
             kind,
             file_id: FileId(12),
             place,
@@ -114,13 +114,13 @@ fn feeds(golden: &mut Golden) {
         };
         golden.add(&format!("row.event.{kind:?}"), &event);
     }
-    let attributes = attributes::Attributes { is_copy: true, ..Default::default() }.kept();
+    let attributes = attributes::VersionAttributes { is_copy: true, ..Default::default() }.kept();
     let write = command::Write::new(UserId(1), at(), NewContent { attributes, ..new_content() });
     golden.command("write.copy", write.into());
 }
 
 fn commands() -> [(&'static str, Command); 16] {
-    let (user, file_id, time) = (UserId(1), FileId(12), Some(Nanos(4)));
+    let (user, file_id, time) = (UserId(1), FileId(12), Some(UnixNanos(4)));
     let file = || FileRef::Id(file_id);
     let child = |name: &str| ChildRef { parent: FileId(2), name: name.to_owned() };
     let set = PosixChange {
@@ -128,12 +128,12 @@ fn commands() -> [(&'static str, Command); 16] {
         uid: Some(0),
         gid: Some(3),
         atime: time,
-        mtime: Some(Nanos(-5)),
-        ctime: Some(Nanos(6)),
+        mtime: Some(UnixNanos(-5)),
+        ctime: Some(UnixNanos(6)),
     };
     let data = || NewExtent { blob_id: BlobId(1), size: 9, sha256: digest(1), receipts: new_content().receipts };
     let ranges = |offset| vec![ByteRange { offset, length: 4 }];
-    let edit = || Edit {
+    let edit = || ContentEdit {
         truncate: Some(0),
         holes: ranges(2),
         writes: ranges(3),

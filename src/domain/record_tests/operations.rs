@@ -1,30 +1,33 @@
 //! Idempotency records.
 
 use super::*;
-use crate::rows::{Done, Kept, KeptContent, KeptEntry, KeptLock, KeptPlace, ToldContent};
+use crate::rows::{
+    IdempotencyRecord, StoredContentDetails, StoredResult, StoredResultContent, StoredResultEntry,
+    StoredResultLocation, StoredResultLock,
+};
 
-pub(super) fn add(golden: &mut Golden) {
-    let done = |kept| Done { fingerprint: digest(2), expires_at: ClusterTime(5), kept };
-    golden.add("row.operation", &done(Kept::Whole(Ok(Outcome::Done))));
-    let made = KeptEntry {
+pub(super) fn add(golden: &mut GoldenRecords) {
+    let done = |stored| IdempotencyRecord { fingerprint: digest(2), expires_at: ClusterTime(5), kept: stored };
+    golden.add("row.operation", &done(StoredResult::Whole(Ok(Outcome::Done))));
+    let created = StoredResultEntry {
         file_id: FileId(12),
-        access: Access::Owner,
+        access: AccessLevel::Owner,
         created_at: WallTime(1),
         modified_at: None,
         place: None,
         content: None,
         lock: None,
     };
-    golden.add("row.operation.made", &done(Kept::Entry(Box::new(made.clone()))));
-    let changed = KeptEntry {
+    golden.add("row.operation.made", &done(StoredResult::Entry(Box::new(created.clone()))));
+    let changed = StoredResultEntry {
         modified_at: Some(WallTime(2)),
-        place: Some(KeptPlace { owner: UserId(1), path: path("/docs/plan") }),
-        content: Some(KeptContent {
+        place: Some(StoredResultLocation { owner: UserId(1), path: path("/docs/plan") }),
+        content: Some(StoredResultContent {
             version: Version(3),
             content_id: ContentId(5),
             servers: vec![ServerId(1), ServerId(4)],
             uncounted: vec![ServerId(4)],
-            told: Some(ToldContent {
+            told: Some(StoredContentDetails {
                 size: 77,
                 sha256: Some(digest(1)),
                 content_type: "text/plain".to_owned(),
@@ -32,10 +35,10 @@ pub(super) fn add(golden: &mut Golden) {
             }),
             extents: None,
         }),
-        lock: Some(KeptLock { fence: Fence(8), expires_at: WallTime(3) }),
-        ..made
+        lock: Some(StoredResultLock { fence: Fence(8), expires_at: WallTime(3) }),
+        ..created
     };
-    golden.add("row.operation.changed", &done(Kept::Entry(Box::new(changed))));
+    golden.add("row.operation.changed", &done(StoredResult::Entry(Box::new(changed))));
     golden.add(
         "operation.own",
         &Operation {
@@ -49,5 +52,5 @@ pub(super) fn add(golden: &mut Golden) {
         },
     );
     let (kind, detail) = (RejectionKind::OutcomeUnknown, "why".to_owned());
-    golden.answer("rejected.OutcomeUnknown", Err(Rejection { kind, detail }));
+    golden.result("rejected.OutcomeUnknown", Err(Rejection { kind, detail }));
 }

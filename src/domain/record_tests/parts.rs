@@ -1,29 +1,33 @@
 //! Multipart uploads, and contents that consist of pieces.
 
 use super::*;
-use crate::attributes::{Algorithm, Checksum};
-use crate::rows::{Completing, Content, ContentState, Dead, Layout, Part, Parts, Piece, Pieces, Upload};
-use crate::terms::{NewPiece, Purpose};
+use crate::attributes::{ChecksumKind, ClientChecksum};
+use crate::rows::{
+    Content, ContentLayout, ContentState, DeadContent, MultipartCompletion, MultipartState, Part, Piece, PieceTotals,
+    Upload,
+};
+use crate::terms::{NewPiece, UploadPurpose};
 
 const ID: ContentId = ContentId(0xc0 << 64);
 
-pub(super) fn rows(golden: &mut Golden) {
-    let pieces = Pieces { size: 1 << 40, pieces: 300, extents: 3000 };
+pub(super) fn rows(golden: &mut GoldenRecords) {
+    let pieces = PieceTotals { size: 1 << 40, pieces: 300, extents: 3000 };
     let content = Content {
         made_for: FileId(12),
         refs: 2,
         state: ContentState::Sealed,
-        layout: Layout::Pieces(pieces),
+        layout: ContentLayout::Pieces(pieces),
         part_of: None,
         counted: None,
         written_at: Default::default(),
         replaced: None,
     };
     golden.add("row.content.pieces", &content);
-    let begun = Content { layout: Layout::Pieces(Pieces::default()), state: ContentState::Open, ..content.clone() };
+    let begun =
+        Content { layout: ContentLayout::Pieces(PieceTotals::default()), state: ContentState::Open, ..content.clone() };
     golden.add("row.content.pieces.begun", &begun);
-    golden.add("row.content.part", &Content { layout: Layout::One(extent()), part_of: Some(ID), ..content });
-    let checksum = Checksum { algorithm: Algorithm::Crc32, value: vec![1, 2, 3, 4], composite: false };
+    golden.add("row.content.part", &Content { layout: ContentLayout::One(extent()), part_of: Some(ID), ..content });
+    let checksum = ClientChecksum { algorithm: ChecksumKind::Crc32, value: vec![1, 2, 3, 4], composite: false };
     golden.add("row.piece", &Piece { content_id: ID, size: 300, checksum: None });
     golden.add("row.piece.checksum", &Piece { content_id: ID, size: 300, checksum: Some(checksum) });
     let part =
@@ -39,31 +43,31 @@ pub(super) fn rows(golden: &mut Golden) {
         since: ClusterTime(1),
         expires_at: ClusterTime(2),
         wall_expires_at: WallTime(3),
-        purpose: Purpose::write(at()),
-        parts: Some(Parts::default()),
+        purpose: UploadPurpose::write(at()),
+        parts: Some(MultipartState::default()),
         attributes: None,
         within: None,
     };
     golden.add("row.upload.parts.begun", &upload);
-    let completing = Some(Completing { digest: digest(2), pieces: 300, size: 1 << 40, through: 250 });
-    let parts = Some(Parts { revision: 301, count: 50, bytes: 1 << 41, completing });
+    let completing = Some(MultipartCompletion { digest: digest(2), pieces: 300, size: 1 << 40, through: 250 });
+    let parts = Some(MultipartState { revision: 301, count: 50, bytes: 1 << 41, completing });
     golden.add("row.upload.parts", &Upload { parts, ..upload.clone() });
-    let purpose = Purpose::Part { upload_id: ID, number: 10_000 };
+    let purpose = UploadPurpose::Part { upload_id: ID, number: 10_000 };
     golden.add("row.upload.part", &Upload { purpose, parts: None, ..upload.clone() });
     golden.add("row.upload.within", &Upload { within: Some(FileId(12)), ..upload });
-    golden.add("row.dead", &Dead { since: ClusterTime(5), from: 0 });
-    golden.add("row.dead.half", &Dead { since: ClusterTime(5), from: 1 << 30 });
+    golden.add("row.dead", &DeadContent { since: ClusterTime(5), from: 0 });
+    golden.add("row.dead.half", &DeadContent { since: ClusterTime(5), from: 1 << 30 });
     golden.add("row.policy.parts", &Policy::default());
 }
 
-pub(super) fn commands(golden: &mut Golden) {
+pub(super) fn commands(golden: &mut GoldenRecords) {
     let user = UserId(1);
     let begin = command::BeginParts {
         user,
         upload_id: ID,
         content_type: "text/plain".to_owned(),
         idle_ms: 60_000,
-        purpose: Purpose::write(at()),
+        purpose: UploadPurpose::write(at()),
         attributes: None,
     };
     golden.command("begin_parts", begin.into());
@@ -80,7 +84,7 @@ pub(super) fn commands(golden: &mut Golden) {
         attributes: None,
     };
     golden.command("complete_parts", complete.clone().into());
-    let elsewhere = command::CompleteParts { purpose: Some(Purpose::write(at())), ..complete };
+    let elsewhere = command::CompleteParts { purpose: Some(UploadPurpose::write(at())), ..complete };
     golden.command("complete_parts.elsewhere", elsewhere.into());
     let piece = |number, id| NewPiece { number, content_id: ContentId(id) };
     let pieces = vec![piece(1, 7), piece(300, 8)];

@@ -1,19 +1,19 @@
 //! User-defined properties of entries.
 
 use super::*;
-use crate::rows::{Property, PropertyRow, PropertySum};
+use crate::rows::{Property, PropertyRow, PropertyTotals};
 
 fn property(name: &str, value: &str) -> Property {
     Property { name: name.to_owned(), value: value.to_owned() }
 }
 
-pub(super) fn rows(golden: &mut Golden) {
+pub(super) fn rows(golden: &mut GoldenRecords) {
     golden.add("row.property", &PropertyRow("ein Wert, länger als nichts".to_owned()));
     golden.add("row.property.empty", &PropertyRow(String::new()));
-    let properties = Some(PropertySum { names: 3, bytes: 65_536 });
-    let directory = entry(EntryKind::Directory(Span { components: 2, bytes: 30 }));
+    let properties = Some(PropertyTotals { names: 3, bytes: 65_536 });
+    let directory = entry(EntryKind::Directory(SubtreeSpan { components: 2, bytes: 30 }));
     golden.add("row.directory.properties", &Entry { properties, ..directory });
-    let restore = Restore {
+    let restore = RestoreProgress {
         backup: digest(5),
         entries: 0,
         users: 0,
@@ -34,7 +34,7 @@ pub(super) fn rows(golden: &mut Golden) {
     golden.add("row.restore.properties", &restore);
 }
 
-pub(super) fn commands(golden: &mut Golden) {
+pub(super) fn commands(golden: &mut GoldenRecords) {
     let (user, file) = (UserId(1), FileRef::Id(FileId(12)));
     let set = vec![property("{DAV:}displayname", "Plan"), property("empty", "")];
     let remove = vec!["old".to_owned(), "older".to_owned()];

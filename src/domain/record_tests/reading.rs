@@ -4,9 +4,9 @@ use super::*;
 use crate::record::ENVELOPE;
 
 #[test]
-fn what_is_not_known_is_a_fault() {
+fn unknown_content_is_a_fault() {
     // A proposal whose command has a tag from a future version.
-    let mut unknown = Writer::new(vec![ENVELOPE]);
+    let mut unknown = RecordWriter::new(vec![ENVELOPE]);
     write_present(&vec![1_u8, 2], 500, &mut unknown);
     let unknown = unknown.finish().0;
     let fault = Proposal::decode(&unknown).expect_err("no such command");
@@ -32,8 +32,8 @@ fn what_is_not_known_is_a_fault() {
 }
 
 #[test]
-fn what_is_not_spelled_as_it_is_written_is_a_fault() {
-    let children = Children { all: 12, filled: 3, ..Children::default() }.to_bytes();
+fn non_canonical_encoding_is_a_fault() {
+    let children = ChildCounts { all: 12, with_files: 3, ..ChildCounts::default() }.to_bytes();
     assert_eq!(hex::encode(&children), "01080c1003");
     let wrong = [
         ("a field that nobody knows", "01080c10037801"),
@@ -49,10 +49,10 @@ fn what_is_not_spelled_as_it_is_written_is_a_fault() {
     ];
     for (what, bytes) in wrong {
         let bytes = hex::decode(bytes).expect("it is hexadecimal");
-        assert!(Children::from_bytes(&bytes).is_err(), "{what}");
+        assert!(ChildCounts::from_bytes(&bytes).is_err(), "{what}");
     }
     // Other value types.
-    assert!(Hold::from_bytes(&hex::decode("010801100218").expect("hexadecimal")).is_err(), "half a field");
+    assert!(GarbageHold::from_bytes(&hex::decode("010801100218").expect("hexadecimal")).is_err(), "half a field");
     assert!(User::from_bytes(&hex::decode("01080112020aff2007").expect("hexadecimal")).is_err(), "no text");
     assert!(GrantRow::from_bytes(&hex::decode("010803").expect("hexadecimal")).is_err(), "no such permission");
     assert!(RingOrder::from_bytes(&hex::decode("010a00").expect("hexadecimal")).is_err(), "an empty list");
@@ -60,7 +60,7 @@ fn what_is_not_spelled_as_it_is_written_is_a_fault() {
 
 /// The `Lock` row as a third-party program would declare it. `prost` must decode and encode the same bytes.
 #[derive(Clone, PartialEq, prost::Message)]
-struct LockOfAStranger {
+struct ProstLock {
     #[prost(uint64, tag = "1")]
     owner: u64,
     #[prost(bytes = "vec", tag = "2")]
@@ -80,7 +80,7 @@ struct LockOfAStranger {
 }
 
 #[test]
-fn another_reader_of_protobuf_reads_what_is_written() {
+fn prost_decodes_stored_records() {
     let lock = Lock {
         owner: UserId(300),
         mac_hash: digest(4),
@@ -96,14 +96,14 @@ fn another_reader_of_protobuf_reads_what_is_written() {
         others: Vec::new(),
     };
     let bytes = lock.to_bytes();
-    let read = <LockOfAStranger as prost::Message>::decode(&bytes[1..]).expect("it is protobuf");
+    let read = <ProstLock as prost::Message>::decode(&bytes[1..]).expect("it is protobuf");
     assert_eq!((read.owner, read.fence, read.expires_at), (300, u64::MAX, 0));
     assert_eq!(read.mac_hash, digest(4).0);
     assert_eq!(prost::Message::encode_to_vec(&read), &bytes[1..]);
 }
 
 #[test]
-fn an_entry_of_a_newer_schema_is_known_by_its_frame() {
+fn frame_identifies_an_entry_of_a_newer_schema() {
     let proposal = Proposal {
         operation: None,
         key: None,
@@ -128,7 +128,7 @@ fn an_entry_of_a_newer_schema_is_known_by_its_frame() {
 }
 
 #[test]
-fn the_rise_of_a_schema_is_framed_by_where_it_goes() {
+fn raise_schema_is_framed_with_the_target_schema() {
     let to = Schema::NEWEST.next();
     let rise = Proposal {
         operation: None,
@@ -136,7 +136,7 @@ fn the_rise_of_a_schema_is_framed_by_where_it_goes() {
         session: None,
         permit: None,
         client: None,
-        command: command::RaiseSchema { to: command::Raised(to) }.into(),
+        command: command::RaiseSchema { to: command::TargetSchema(to) }.into(),
     };
     let rise = rise.encode();
     let schema = admit(&rise, Schema::FIRST).expect("a proposal").schema;
@@ -149,10 +149,10 @@ proptest::proptest! {
     #[test]
     fn any_bytes_are_read_or_refused(mut bytes in proptest::collection::vec(0..=u8::MAX, 0..80), seed in 0..40_usize) {
         LogEntry::decode(&bytes).ok();
-        decode_answer(&bytes).ok();
+        decode_result(&bytes).ok();
         Entry::from_bytes(&bytes).ok();
         // Corrupt a valid record.
-        let mut golden = Golden { lines: String::new() };
+        let mut golden = GoldenRecords { lines: String::new() };
         commands(&mut golden);
         let line = golden.lines.lines().cycle().nth(seed).expect("there are lines");
         let value = line.split(' ').next_back().expect("a line has a value");

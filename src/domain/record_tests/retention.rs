@@ -3,11 +3,11 @@
 use super::*;
 use crate::rows::Retention;
 
-pub(super) fn rows(golden: &mut Golden) {
+pub(super) fn rows(golden: &mut GoldenRecords) {
     let own = Retention { owner: UserId(1), versions_keep: Some(0), versions_ms: None, trash_ms: Some(5) };
     golden.add("row.retention", &own);
     golden.add("row.retention.versions", &Retention { versions_ms: Some(1 << 40), trash_ms: None, ..own });
-    let restore = Restore {
+    let restore = RestoreProgress {
         backup: digest(5),
         entries: 1,
         users: 2,
@@ -28,7 +28,7 @@ pub(super) fn rows(golden: &mut Golden) {
     golden.add("row.restore.retention", &restore);
 }
 
-pub(super) fn commands(golden: &mut Golden) {
+pub(super) fn commands(golden: &mut GoldenRecords) {
     let (user, directory) = (UserId(1), FileRef::Path(at()));
     let set = command::SetRetention {
         user,
@@ -57,8 +57,8 @@ pub(super) fn commands(golden: &mut Golden) {
 }
 
 /// The row counts of a restore.
-pub(super) fn restored(golden: &mut Golden) {
-    let restore = Restore {
+pub(super) fn restored(golden: &mut GoldenRecords) {
+    let restore = RestoreProgress {
         backup: digest(5),
         entries: 1,
         users: 2,

@@ -1,10 +1,10 @@
 //! File servers in every state.
 
-use super::Golden;
-use crate::rows::{Doubt, Recount, Server, ServerState, Tally};
+use super::GoldenRecords;
+use crate::rows::{RecountProgress, ReplicaTally, Server, ServerState, UnconfirmedCopies};
 use crate::{BlobId, ClusterTime, Epoch, Incarnation, ServerId, ServerUuid, WallTime};
 
-pub(super) fn rows(golden: &mut Golden) {
+pub(super) fn rows(golden: &mut GoldenRecords) {
     let server = |state, down_since| Server {
         url: "http://127.0.0.1:3031".to_owned(),
         zone: "a".to_owned(),
@@ -27,11 +27,11 @@ pub(super) fn rows(golden: &mut Golden) {
         ..server(ServerState::Draining, None)
     };
     golden.add("row.server.leaving", &leaving);
-    let tally = Tally { primaries: 1, backups: 2, bytes: 3, stale: 4 };
-    let recount = |through| Some(Recount { through, tally });
+    let tally = ReplicaTally { primaries: 1, backups: 2, bytes: 3, stale: 4 };
+    let recount = |through| Some(RecountProgress { through, tally });
     golden.add("row.server.recount", &Server { recount: recount(Some(BlobId(5))), ..leaving.clone() });
-    golden.add("row.server.recount.new", &Server { recount: Some(Recount::default()), ..leaving.clone() });
-    let doubt = |tally| Some(Doubt { from: Epoch(1), tally, since: ClusterTime(7) });
+    golden.add("row.server.recount.new", &Server { recount: Some(RecountProgress::default()), ..leaving.clone() });
+    let doubt = |tally| Some(UnconfirmedCopies { from: Epoch(1), tally, since: ClusterTime(7) });
     golden.add("row.server.doubt", &Server { doubt: doubt(Some(tally)), ..leaving.clone() });
     golden.add("row.server.doubt.uncounted", &Server { doubt: doubt(None), ..leaving.clone() });
     golden.add("row.server.confirmed", &Server { counted_from: Some(Epoch(1)), ..leaving.clone() });

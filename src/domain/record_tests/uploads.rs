@@ -1,22 +1,25 @@
 //! Uploads in several extents, and pins.
 
 use super::*;
-use crate::rows::{Content, ContentState, KeptContent, Layout, Pin, Run, ToldContent, Upload, Usage};
-use crate::terms::{NewExtent, Purpose};
+use crate::rows::{
+    Content, ContentLayout, ContentPin, ContentState, ExtentTotals, StoredContentDetails, StoredResultContent, Upload,
+    Usage,
+};
+use crate::terms::{NewExtent, UploadPurpose};
 
 const ID: ContentId = ContentId(0xc0 << 64);
 
-fn update() -> Purpose {
+fn update() -> UploadPurpose {
     let one_of = vec![Etag { file_id: FileId(12), version: Version(3) }];
     let precondition = Some(Precondition { exists: false, one_of });
-    Purpose::Update { file: FileRef::Id(FileId(12)), precondition, lock: Some(proof()) }
+    UploadPurpose::Update { file: FileRef::Id(FileId(12)), precondition, lock: Some(proof()) }
 }
 
-fn restore() -> Purpose {
-    Purpose::Restore { backup: digest(5), row: vec![1, 4] }
+fn restore() -> UploadPurpose {
+    UploadPurpose::Restore { backup: digest(5), row: vec![1, 4] }
 }
 
-fn upload(purpose: Purpose) -> Upload {
+fn upload(purpose: UploadPurpose) -> Upload {
     Upload {
         content_type: "text/plain".to_owned(),
         length: Some(1 << 40),
@@ -33,36 +36,36 @@ fn upload(purpose: Purpose) -> Upload {
     }
 }
 
-pub(super) fn rows(golden: &mut Golden) {
-    golden.add("row.upload.write", &upload(Purpose::write(at())));
+pub(super) fn rows(golden: &mut GoldenRecords) {
+    golden.add("row.upload.write", &upload(UploadPurpose::write(at())));
     golden.add("row.upload.update", &upload(update()));
     golden.add("row.upload.restore", &upload(restore()));
-    let update = Purpose::Update { file: FileRef::Path(at()), precondition: None, lock: None };
+    let update = UploadPurpose::Update { file: FileRef::Path(at()), precondition: None, lock: None };
     let new = Upload { content_type: String::new(), length: None, tail: Vec::new(), ..upload(update) };
     golden.add("row.upload.new", &new);
     golden.add("row.upload.empty", &Upload { length: Some(0), ..new });
-    golden.add("row.pin", &Pin { user: UserId(1), expires_at: ClusterTime(2) });
+    golden.add("row.pin", &ContentPin { user: UserId(1), expires_at: ClusterTime(2) });
     let open = |run| Content {
         made_for: FileId(0),
         refs: 1,
         state: ContentState::Open,
-        layout: Layout::Many(run),
+        layout: ContentLayout::Many(run),
         part_of: None,
         counted: None,
         written_at: Default::default(),
         replaced: None,
     };
-    golden.add("row.content.open", &open(Run { size: 128, sha256: None, extents: 2 }));
-    golden.add("row.content.begun", &open(Run { size: 0, sha256: None, extents: 0 }));
-    let kept = KeptContent {
+    golden.add("row.content.open", &open(ExtentTotals { size: 128, sha256: None, extents: 2 }));
+    golden.add("row.content.begun", &open(ExtentTotals { size: 0, sha256: None, extents: 0 }));
+    let stored = StoredResultContent {
         version: Version(1),
         content_id: ID,
         servers: vec![ServerId(1), ServerId(4)],
         uncounted: Vec::new(),
-        told: Some(ToldContent { size: 1 << 40, sha256: None, content_type: String::new(), attributes: None }),
+        told: Some(StoredContentDetails { size: 1 << 40, sha256: None, content_type: String::new(), attributes: None }),
         extents: Some(300),
     };
-    golden.add("row.operation.content.extents", &kept);
+    golden.add("row.operation.content.extents", &stored);
     golden.add("row.policy.extents", &Policy { part_min_bytes: 0, ..Policy::default() });
     golden.add(
         "row.usage.uploads",
@@ -70,7 +73,7 @@ pub(super) fn rows(golden: &mut Golden) {
     );
 }
 
-pub(super) fn commands(golden: &mut Golden) {
+pub(super) fn commands(golden: &mut GoldenRecords) {
     let user = UserId(1);
     let begin = |purpose, length| command::BeginUpload {
         user,
@@ -82,7 +85,7 @@ pub(super) fn commands(golden: &mut Golden) {
         purpose,
         attributes: None,
     };
-    golden.command("begin_upload.write", begin(Purpose::write(at()), Some(1 << 40)).into());
+    golden.command("begin_upload.write", begin(UploadPurpose::write(at()), Some(1 << 40)).into());
     golden.command("begin_upload.update", begin(update(), None).into());
     golden.command("begin_upload.restore", begin(restore(), Some(0)).into());
     let receipts = new_content().receipts;
@@ -109,7 +112,7 @@ pub(super) fn commands(golden: &mut Golden) {
         attributes: None,
     };
     golden.command("finish_upload", finish.clone().into());
-    let elsewhere = command::FinishUpload { purpose: Some(Purpose::write(at())), ..finish.clone() };
+    let elsewhere = command::FinishUpload { purpose: Some(UploadPurpose::write(at())), ..finish.clone() };
     golden.command("finish_upload.elsewhere", elsewhere.into());
     let parts = command::FinishUpload { sha256: None, purpose: Some(restore()), ..finish };
     golden.command("finish_upload.restore", parts.into());
@@ -117,7 +120,7 @@ pub(super) fn commands(golden: &mut Golden) {
     golden.command("pin_content", command::PinContent { user, content_id: ID, ttl_ms: 60_000 }.into());
 }
 
-pub(super) fn answers(golden: &mut Golden) {
+pub(super) fn results(golden: &mut GoldenRecords) {
     let outcome = Outcome::Upload { upload_id: ID, offset: 300, expires_at: WallTime(5) };
-    golden.answer("upload", Ok(outcome));
+    golden.result("upload", Ok(outcome));
 }

@@ -1,7 +1,9 @@
 //! Files, versions, contents and extents.
 
 use super::*;
-use crate::rows::{Content, ContentState, Extent, File, FileVersion, Layout, OldVersion, Run, Trashed, Usage};
+use crate::rows::{
+    Content, ContentLayout, ContentState, Extent, ExtentTotals, File, FileVersion, OldVersion, TrashedEntry, Usage,
+};
 
 pub(super) fn extent() -> Extent {
     Extent {
@@ -18,7 +20,7 @@ pub(super) fn extent() -> Extent {
     }
 }
 
-fn content(layout: Layout) -> Content {
+fn content(layout: ContentLayout) -> Content {
     Content {
         made_for: FileId(12),
         refs: 2,
@@ -46,18 +48,18 @@ pub(super) fn version() -> FileVersion {
     }
 }
 
-pub(super) fn place() -> ExtentAt {
+pub(super) fn extent_at() -> ExtentAt {
     ExtentAt { content_id: ContentId(0xc0), offset: 64 << 20 }
 }
 
-pub(super) fn rows(golden: &mut Golden) {
+pub(super) fn rows(golden: &mut GoldenRecords) {
     golden.add("row.file", &entry(EntryKind::File(Box::new(File::new(version())))));
-    golden.add("row.children", &Children { all: 300, filled: 2, ..Children::default() });
+    golden.add("row.children", &ChildCounts { all: 300, with_files: 2, ..ChildCounts::default() });
     let kept = File { last_fence: Fence(8), kept: 2, oldest: Version(1), ..File::new(version()) };
     golden.add("row.file.kept", &entry(EntryKind::File(Box::new(kept))));
-    golden.add("row.content", &content(Layout::One(extent())));
-    let run = Run { size: 1 << 40, sha256: None, extents: 1 << 14 };
-    golden.add("row.content.many", &Content { state: ContentState::Dead, ..content(Layout::Many(run)) });
+    golden.add("row.content", &content(ContentLayout::One(extent())));
+    let run = ExtentTotals { size: 1 << 40, sha256: None, extents: 1 << 14 };
+    golden.add("row.content.many", &Content { state: ContentState::Dead, ..content(ContentLayout::Many(run)) });
     golden.add("row.extent", &extent());
     let extents = vec![crate::ContentId(7).start()];
     golden.command("write_off", crate::command::WriteOff { extents, grace_ms: 600_000 }.into());
@@ -70,7 +72,7 @@ pub(super) fn rows(golden: &mut Golden) {
         wall_until: WallTime(3),
     };
     golden.add("row.version", &old);
-    let trashed = Trashed {
+    let trashed = TrashedEntry {
         path: path("/docs/plan"),
         deleted_by: UserId(2),
         wall_deleted_at: WallTime(1),
@@ -83,7 +85,10 @@ pub(super) fn rows(golden: &mut Golden) {
     golden.add("row.usage.patches", &Usage { patch_bytes: 9, ..Usage::default() });
     golden.add(
         "row.content.counted",
-        &Content { counted: Some(crate::rows::Counted { user: UserId(3), reasons: 2 }), ..content(Layout::Many(run)) },
+        &Content {
+            counted: Some(crate::rows::PatchCharge { user: UserId(3), reasons: 2 }),
+            ..content(ContentLayout::Many(run))
+        },
     );
     golden.add(
         "row.usage.quota",
@@ -91,7 +96,7 @@ pub(super) fn rows(golden: &mut Golden) {
     );
 }
 
-pub(super) fn commands(golden: &mut Golden) {
+pub(super) fn commands(golden: &mut GoldenRecords) {
     let (user, file) = (UserId(1), FileRef::Id(FileId(12)));
     let delete = command::Delete {
         user,

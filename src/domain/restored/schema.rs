@@ -1,25 +1,25 @@
 //! Checks that the cluster's schema can hold a restored row.
 
-use super::{Piece, piece, unreadable};
-use crate::attributes::Attributes;
+use super::{BackupRow, decode_row, unreadable};
+use crate::attributes::VersionAttributes;
 use crate::record::{self, Record};
 use crate::rows::{
-    Bucket, BucketDocument, Content, Entry, GrantRow, Group, Notifications, OldVersion, ProgramKey, PublicAccessBlock,
-    PublishedName, Retention, Trashed, Usage, User,
+    AccessKeyRow, Bucket, BucketDocument, Content, Entry, GrantRow, Group, Notifications, OldVersion,
+    PublicAccessBlock, PublishedName, Retention, TrashedEntry, Usage, User,
 };
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::terms::Policy;
 use crate::{Fault, ReadStore, RejectionKind, Schema, Table, tables};
 
 /// Refuses a row that needs a later schema than the cluster's, because some nodes may be unable to read it.
-pub(crate) fn check_schema(store: &dyn ReadStore, table: Table, key: &[u8], value: &[u8]) -> Result<(), Stop> {
+pub(crate) fn check_schema(store: &dyn ReadStore, table: Table, key: &[u8], value: &[u8]) -> Result<(), RuleError> {
     let schema = schema_of(table, key, value).map_err(unreadable)?;
     let detail = "the backup is from a newer release: upgrade all directory nodes first";
     require(tables::schema(store)? >= Some(schema), RejectionKind::InvalidRequest, detail)
 }
 
 /// Reads the row that accompanies a restored content.
-pub(crate) fn content_row(store: &dyn ReadStore, row: &[u8]) -> Result<Content, Stop> {
+pub(crate) fn content_row(store: &dyn ReadStore, row: &[u8]) -> Result<Content, RuleError> {
     check_schema(store, Table::Contents, &[], row)?;
     Content::from_bytes(row).map_err(unreadable)
 }
@@ -33,28 +33,30 @@ fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema, Fault> {
     }
     // Release 0.2.0 did not check the fields of these rows, and its log entries must keep their results.
     let from_third = |schema| if schema >= Schema::THIRD { schema } else { table.since() };
-    match piece(table, key, value)? {
-        Piece::Content(..) => needs::<Content>(value),
-        Piece::Usage(..) => needs::<Usage>(value),
-        Piece::Entry(entry) if entry.folder_attributes().is_some_and(Attributes::has_object_lock) => {
+    match decode_row(table, key, value)? {
+        BackupRow::Content(..) => needs::<Content>(value),
+        BackupRow::Usage(..) => needs::<Usage>(value),
+        BackupRow::Entry(entry) if entry.folder_attributes().is_some_and(VersionAttributes::has_object_lock) => {
             needs::<Entry>(value).map(|schema| schema.max(Schema::THIRD))
         }
-        Piece::Entry(_) => needs::<Entry>(value),
-        Piece::Version(..) => needs::<OldVersion>(value),
-        Piece::Key(..) => needs::<ProgramKey>(value),
-        Piece::PublicAccessBlock(_) => needs::<PublicAccessBlock>(value).map(|schema| schema.max(Schema::SECOND)),
-        Piece::Trash(..) => needs::<Trashed>(value).map(from_third),
-        Piece::Retention(..) => needs::<Retention>(value).map(from_third),
-        Piece::Bucket(..) => needs::<Bucket>(value).map(from_third),
-        Piece::BucketDocument(..) => needs::<BucketDocument>(value).map(from_third),
-        Piece::BucketName(..) => needs::<PublishedName>(value).map(from_third),
-        Piece::Notifications(..) => needs::<Notifications>(value).map(from_third),
-        Piece::User(_) => needs::<User>(value).map(from_third),
-        Piece::Group(..) => needs::<Group>(value).map(from_third),
-        Piece::Grant(_) => needs::<GrantRow>(value).map(from_third),
-        Piece::Policy(_) => needs::<Policy>(value).map(from_third),
-        Piece::Property(..) | Piece::NextFileId(_) | Piece::NextUserId(_) | Piece::Fence(_) | Piece::Left => {
-            Ok(table.since())
-        }
+        BackupRow::Entry(_) => needs::<Entry>(value),
+        BackupRow::Version(..) => needs::<OldVersion>(value),
+        BackupRow::Key(..) => needs::<AccessKeyRow>(value),
+        BackupRow::PublicAccessBlock(_) => needs::<PublicAccessBlock>(value).map(|schema| schema.max(Schema::SECOND)),
+        BackupRow::Trash(..) => needs::<TrashedEntry>(value).map(from_third),
+        BackupRow::Retention(..) => needs::<Retention>(value).map(from_third),
+        BackupRow::Bucket(..) => needs::<Bucket>(value).map(from_third),
+        BackupRow::BucketDocument(..) => needs::<BucketDocument>(value).map(from_third),
+        BackupRow::BucketName(..) => needs::<PublishedName>(value).map(from_third),
+        BackupRow::Notifications(..) => needs::<Notifications>(value).map(from_third),
+        BackupRow::User(_) => needs::<User>(value).map(from_third),
+        BackupRow::Group(..) => needs::<Group>(value).map(from_third),
+        BackupRow::Grant(_) => needs::<GrantRow>(value).map(from_third),
+        BackupRow::Policy(_) => needs::<Policy>(value).map(from_third),
+        BackupRow::Property(..)
+        | BackupRow::NextFileId(_)
+        | BackupRow::NextUserId(_)
+        | BackupRow::Fence(_)
+        | BackupRow::Left => Ok(table.since()),
     }
 }

@@ -31,7 +31,7 @@ record! {
 record! {
     /// A user's identity at an OpenID Connect provider. It is unique among accounts.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Identity as "identity" {
+    pub struct OidcIdentity as "identity" {
         /// The issuer URL, exactly as the provider spells it.
         pub issuer: String = 1,
         /// The `sub` claim. Unlike a username, it is never reassigned.
@@ -42,7 +42,7 @@ record! {
 record! {
     /// The progress of an account's removal, keyed by the user id.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Removal as "removal of an account" {
+    pub struct AccountRemoval as "removal of an account" {
         /// The user who receives the account's files.
         pub heir: UserId = 1,
         /// The account's former root directory.
@@ -59,7 +59,7 @@ record! {
 record! {
     /// The credentials with which a program acts for a user, keyed by the access key.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct ProgramKey as "access key" {
+    pub struct AccessKeyRow as "access key" {
         pub user: UserId = 1,
         /// The name that the user gave the key.
         pub name: String = 2,
@@ -79,12 +79,13 @@ record! {
         pub manage: bool = 11 since crate::Schema::SECOND,
         /// The access key ID that an imported key had in another store.
         pub imported_id: Option<String> = 12 since crate::Schema::SECOND,
-        /// `Entry::deletions` of `bound_to` when the key was made. A delete marker raises that count, which ends the key.
+        /// `Entry::deletions` of `bound_to` when the key was made. A delete marker raises that count, which ends the
+        /// key.
         pub bound_deletions: u64 = 13 since crate::Schema::SECOND,
     }
 }
 
-impl ProgramKey {
+impl AccessKeyRow {
     /// Describes the access key IDs that [`Self::key_of`] accepts.
     pub const ID_RULE: &str = "an access key must have 3 to 128 characters: letters, digits and . _ - + = @ ~";
 
@@ -149,9 +150,9 @@ impl UploadTerms {
         if self.files >= self.max_files {
             return Some(format!("this upload link has reached its file limit ({}): {advice}", self.max_files));
         }
-        let (free, most) = (self.free_bytes(), self.max_bytes);
+        let (free, max) = (self.free_bytes(), self.max_bytes);
         (size > free).then(|| match free {
-            0 => format!("this upload link has reached its size limit ({most} bytes): {advice}"),
+            0 => format!("this upload link has reached its size limit ({max} bytes): {advice}"),
             _ => format!("the file exceeds the size limit of this upload link ({free} bytes are left): {advice}"),
         })
     }
@@ -160,6 +161,6 @@ impl UploadTerms {
 impl LinkTerms {
     /// Whether one more visitor may download.
     pub fn is_open(&self) -> bool {
-        self.downloads.is_none_or(|most| self.downloaded < most)
+        self.downloads.is_none_or(|max| self.downloaded < max)
     }
 }

@@ -11,25 +11,25 @@ record! {
         /// The bucket's name when the policy was set. Resources are matched against it, so that renaming the directory
         /// does not switch off a `Deny`.
         pub bucket: String = 2,
-        pub statements: Vec<Statement> = 3,
+        pub statements: Vec<PolicyStatement> = 3,
     }
 }
 
 record! {
     /// Each `not_` flag inverts the list before it, as `NotPrincipal`, `NotAction` and `NotResource` do.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Statement as "policy statement" {
-        pub effect: Effect = 1,
+    pub struct PolicyStatement as "policy statement" {
+        pub effect: PolicyEffect = 1,
         /// The principal `*`, which includes anonymous requests.
         pub everybody: bool = 2,
         /// Users, and groups by `GroupId::grantee`.
         pub principals: Vec<UserId> = 3,
         pub not_principals: bool = 4,
         /// In lower case and without `s3:`.
-        pub actions: Vec<Pattern> = 5,
+        pub actions: Vec<PolicyPattern> = 5,
         pub not_actions: bool = 6,
         /// Matched against `bucket` or `bucket/key`.
-        pub resources: Vec<Pattern> = 7,
+        pub resources: Vec<PolicyPattern> = 7,
         pub not_resources: bool = 8,
         /// All must hold.
         pub conditions: Vec<PolicyCondition> = 9,
@@ -38,7 +38,7 @@ record! {
 
 numbered! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum Effect as "effect of a statement" {
+    pub enum PolicyEffect as "effect of a statement" {
         Allow = 1,
         Deny = 2,
     }
@@ -47,7 +47,7 @@ numbered! {
 record! {
     /// Text with wildcards and policy variables.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Pattern as "pattern" {
+    pub struct PolicyPattern as "pattern" {
         pub parts: Vec<PatternPart> = 1,
     }
 }
@@ -87,11 +87,11 @@ choice! {
     /// A value of the request passes if it agrees with any listed value, so an empty list passes nothing.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub enum ConditionTest as "test of a condition" {
-        Text { patterns: Vec<Pattern> = 1 } = 1,
+        Text { patterns: Vec<PolicyPattern> = 1 } = 1,
         /// The patterns are in lower case.
-        TextIgnoringCase { patterns: Vec<Pattern> = 1 } = 2,
+        TextIgnoringCase { patterns: Vec<PolicyPattern> = 1 } = 2,
         /// Dates are seconds since the Unix epoch.
-        Number { comparison: Comparison = 1, bounds: Vec<u64> = 2 } = 3,
+        Number { comparison: PolicyComparison = 1, bounds: Vec<u64> = 2 } = 3,
         Address { networks: Vec<IpNetwork> = 1 } = 4,
         /// Every value passes.
         Present = 5,
@@ -101,7 +101,7 @@ choice! {
 numbered! {
     /// How the request's value relates to the policy's.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum Comparison as "comparison" {
+    pub enum PolicyComparison as "comparison" {
         Equal = 1,
         Less = 2,
         LessOrEqual = 3,
@@ -120,10 +120,11 @@ record! {
 }
 
 impl BucketPolicy {
-    /// Amazon's definition: a statement allows something to `*`, and no condition confines it to fixed users or networks.
+    /// Amazon's definition: a statement allows something to `*`, and no condition confines it to fixed users or
+    /// networks.
     pub fn is_public(&self) -> bool {
         self.statements.iter().any(|statement| {
-            statement.effect == Effect::Allow
+            statement.effect == PolicyEffect::Allow
                 && statement.everybody
                 && !statement.conditions.iter().any(PolicyCondition::confines)
         })

@@ -10,8 +10,8 @@ record! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct Bucket as "bucket" {
         pub owner: UserId = 1,
-        /// Rises with every change of a setting or a document. It is at least the cluster time of that change, so it does not
-        /// repeat after all settings were removed.
+        /// Rises with every change of a setting or a document. It is at least the cluster time of that change, so it
+        /// does not repeat after all settings were removed.
         pub revision: u64 = 2,
         /// `None` until versioning is first enabled or suspended. It never returns to `None`.
         pub versioning: Option<Versioning> = 3,
@@ -31,8 +31,8 @@ record! {
         pub has_tags: bool = 13,
         /// The users who have chosen that the published name leads to this bucket for them, in ascending order.
         pub attached: Vec<UserId> = 14,
-        /// An object has been given a public ACL. Such objects are not counted, so this is never cleared. It outlasts the
-        /// published name, because the ACLs apply again under the next one.
+        /// An object has been given a public ACL. Such objects are not counted, so this is never cleared. It outlasts
+        /// the published name, because the ACLs apply again under the next one.
         pub has_public_objects: bool = 15,
     }
 }

@@ -1,8 +1,8 @@
 //! Ages that one wrong wall clock cannot inflate.
 //!
-//! A version records only the wall time at which it was written. To measure its age in cluster time as well, the cluster
-//! remembers where the wall clock has stepped relative to cluster time: when it was set, and when the cluster was stopped.
-//! A step adds nothing to the age of what was written before it.
+//! A version records only the wall time at which it was written. To measure its age in cluster time as well, the
+//! cluster remembers where the wall clock has stepped relative to cluster time: when it was set, and when the cluster
+//! was stopped. A step adds nothing to the age of what was written before it.
 
 use crate::record::declare::record;
 use crate::{ClusterTime, WallTime};
@@ -54,8 +54,8 @@ impl ClockSteps {
         true
     }
 
-    /// The time at `now`, had the wall clock made no step since it read `stamp`. If it read that more than once, the latest
-    /// occasion counts. `None` if nothing has been noted.
+    /// The time at `now`, had the wall clock made no step since it read `stamp`. If it read that more than once, the
+    /// latest occasion counts. `None` if nothing has been noted.
     pub(crate) fn steady_since_stamp(&self, stamp: WallTime, now: ClusterTime) -> Option<WallTime> {
         let showing = self.steps.iter().enumerate().filter(|(index, step)| {
             step.wall.0 <= stamp.0.saturating_add(TOLERANCE_MS)

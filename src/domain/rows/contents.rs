@@ -1,7 +1,7 @@
 //! Contents and their extents. These rows separate file names from file servers: a repair rewrites only these rows, and
 //! copying a file only adds a reference.
 
-use super::{BlobId, ContentId, FileId, Pieces, Replica, Sha256, Slices};
+use super::{BlobId, ContentId, FileId, PieceTotals, Replica, Sha256, SliceNode};
 use crate::record::declare::{choice, numbered, record};
 use crate::{ClusterTime, CopyId, ExtentAt, Schema, UserId};
 
@@ -15,20 +15,20 @@ record! {
         /// The number of versions, uploads, parts and pieces that reference the content.
         pub refs: u64 = 2,
         pub state: ContentState = 3,
-        pub layout: Layout = choice,
+        pub layout: ContentLayout = choice,
         /// The multipart upload, and thus the content, of which this is a part. Nothing else ever references a part.
         pub part_of: Option<ContentId> = 7,
-        pub counted: Option<Counted> = 9 since Schema::SECOND,
+        pub counted: Option<PatchCharge> = 9 since Schema::SECOND,
         /// When a patch or a compaction wrote it, if there was a backup before that. Otherwise 0.
         pub written_at: ClusterTime = 60 since Schema::THIRD,
-        pub replaced: Option<Replaced> = 61 since Schema::THIRD,
+        pub replaced: Option<ReplacedMarker> = 61 since Schema::THIRD,
     }
 }
 
 record! {
     /// Records that a live content counts in a user's `Usage::patch_bytes`.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Counted as "count of a content" {
+    pub struct PatchCharge as "count of a content" {
         pub user: UserId = 1,
         /// The slices that use only part of it, plus one if compaction wrote it.
         pub reasons: u64 = 2,
@@ -38,7 +38,7 @@ record! {
 record! {
     /// Compaction has replaced data that a backup's index may name. See [`crate::backup_retention`].
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Replaced as "mark of replaced data" {
+    pub struct ReplacedMarker as "mark of replaced data" {
         /// The compacted file; `None` if several files shared the data.
         pub file_id: Option<FileId> = 1,
         pub until: ClusterTime = 2,
@@ -59,22 +59,22 @@ numbered! {
 choice! {
     /// Where a content's extents are stored.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub enum Layout as "layout of a content" {
+    pub enum ContentLayout as "layout of a content" {
         /// A single extent, stored inline.
         One(Extent) = 4,
         /// In separate rows of `Extents`.
-        Many(Run) = 5,
+        Many(ExtentTotals) = 5,
         /// In other contents, one per uploaded part.
-        Pieces(Pieces) = 6,
+        Pieces(PieceTotals) = 6,
         /// In ranges of other contents, as the result of patches.
-        Slices(Slices) = 8,
+        Slices(SliceNode) = 8,
     }
 }
 
 record! {
     /// The totals over a content's extents.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Run as "run of extents" {
+    pub struct ExtentTotals as "run of extents" {
         pub size: u64 = 1,
         /// `None` if the digest is unknown, as after a multipart upload.
         pub sha256: Option<Sha256> = 2,
@@ -96,7 +96,8 @@ record! {
         /// The extent's priority in the repair queue: its number of valid copies when it was queued. `None` if it is
         /// not queued.
         pub owed: Option<u32> = 6,
-        /// An admin has written it off. It then has no replicas and is not queued for repair, until a copy is recorded again.
+        /// An admin has written it off. It then has no replicas and is not queued for repair, until a copy is recorded
+        /// again.
         pub lost: bool = 50 since Schema::THIRD,
     }
 }
@@ -104,40 +105,42 @@ record! {
 impl Content {
     pub fn size(&self) -> u64 {
         match &self.layout {
-            Layout::One(extent) => extent.size,
-            Layout::Many(run) => run.size,
-            Layout::Pieces(pieces) => pieces.size,
-            Layout::Slices(root) => root.size,
+            ContentLayout::One(extent) => extent.size,
+            ContentLayout::Many(totals) => totals.size,
+            ContentLayout::Pieces(pieces) => pieces.size,
+            ContentLayout::Slices(root) => root.size,
         }
     }
 
     /// `None` for a multipart content, and for a patched one, whose digest is stored in its versions.
     pub fn sha256(&self) -> Option<Sha256> {
         match &self.layout {
-            Layout::One(extent) => Some(extent.sha256),
-            Layout::Many(run) => run.sha256,
-            Layout::Pieces(_) | Layout::Slices(_) => None,
+            ContentLayout::One(extent) => Some(extent.sha256),
+            ContentLayout::Many(totals) => totals.sha256,
+            ContentLayout::Pieces(_) | ContentLayout::Slices(_) => None,
         }
     }
 
     /// The extents of a patched content are not counted. It reports 2, because it can never be read as a single blob.
     pub fn extents(&self) -> u64 {
         match &self.layout {
-            Layout::One(_) => 1,
-            Layout::Many(run) => run.extents,
-            Layout::Pieces(pieces) => pieces.extents,
-            Layout::Slices(_) => 2,
+            ContentLayout::One(_) => 1,
+            ContentLayout::Many(totals) => totals.extents,
+            ContentLayout::Pieces(pieces) => pieces.extents,
+            ContentLayout::Slices(_) => 2,
         }
     }
 
     pub const fn is_patched(&self) -> bool {
-        matches!(self.layout, Layout::Slices(_))
+        matches!(self.layout, ContentLayout::Slices(_))
     }
 
     /// Whether a version with this size and digest can refer to it.
     pub(crate) fn fits(&self, size: u64, sha256: Option<Sha256>) -> bool {
         match &self.layout {
-            Layout::Slices(root) => root.size == size && root.slices.last().is_none_or(|last| last.end() <= size),
+            ContentLayout::Slices(root) => {
+                root.size == size && root.slices.last().is_none_or(|last| last.end() <= size)
+            }
             _ => (self.size(), self.sha256()) == (size, sha256),
         }
     }

@@ -31,7 +31,8 @@ numbered! {
         Deleted = 4,
         Attributes = 5,
         Grants = 6,
-        /// A version was removed, or a delete marker added, without a visible change. Only bucket notifications report it.
+        /// A version was removed, or a delete marker added, without a visible change. Only bucket notifications report
+        /// it.
         History = 7,
     }
 }
@@ -51,7 +52,7 @@ numbered! {
 record! {
     /// Where an entry was at the time of an event.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct EventPlace as "place of an event" {
+    pub struct EventLocation as "place of an event" {
         pub path: FilePath = 1,
         /// Its directories from the root: one id per component of `path`.
         pub above: Vec<FileId> = 2,
@@ -64,7 +65,8 @@ record! {
     pub struct EventFile as "file of an event" {
         pub version: Version = 1,
         pub size: u64 = 2,
-        /// With `parts`, the S3 ETag. A version without an MD5 has the start of its SHA-256, or its content id, as one part.
+        /// With `parts`, the S3 ETag. A version without an MD5 has the start of its SHA-256, or its content id, as one
+        /// part.
         pub md5: Option<Md5> = 3,
         /// See `Attributes::parts`.
         pub parts: u32 = 4,
@@ -76,12 +78,12 @@ record! {
 record! {
     /// One change of one entry. An event on a directory stands for everything below it.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Event as "event" {
+    pub struct FeedEvent as "event" {
         pub kind: EventKind = 1,
         pub file_id: FileId = 2,
-        pub place: EventPlace = 3,
+        pub place: EventLocation = 3,
         /// The source of a move.
-        pub from: Option<EventPlace> = 4,
+        pub from: Option<EventLocation> = 4,
         /// `None` for a directory.
         pub file: Option<EventFile> = 5,
         pub at: WallTime = 6,
@@ -90,8 +92,8 @@ record! {
         pub cause: Option<EventCause> = 8,
         /// The users and groups that lost their grant.
         pub revoked: Vec<UserId> = 9,
-        /// The version or delete marker that was destroyed in a versioned bucket. This field and the next are recorded only in
-        /// buckets with notification rules.
+        /// The version or delete marker that was destroyed in a versioned bucket. This field and the next are recorded
+        /// only in buckets with notification rules.
         pub removed: Option<VersionId> = 85 since Schema::THIRD,
         pub metadata: Option<EventMetadata> = 86 since Schema::THIRD,
     }
@@ -126,7 +128,7 @@ record! {
 
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Delivery as "delivery" {
+    pub struct DeliveryCursor as "delivery" {
         pub target: String = 1,
         /// The first event of the owner's feed that the target may not have received.
         pub next: u64 = 2,
@@ -139,6 +141,6 @@ record! {
     pub struct Notifications as "notifications" {
         pub rules: Vec<NotificationRule> = 1,
         /// One per target of the rules.
-        pub deliveries: Vec<Delivery> = 2,
+        pub deliveries: Vec<DeliveryCursor> = 2,
     }
 }

@@ -1,6 +1,6 @@
 //! The metadata of S3 folder objects.
 
-use crate::attributes::Attributes;
+use crate::attributes::VersionAttributes;
 use crate::record::declare::record;
 
 record! {
@@ -9,7 +9,7 @@ record! {
     pub struct FolderMetadata as "metadata of a folder object" {
         /// Empty if the client sent none. At most 255 bytes.
         pub content_type: String = 1,
-        pub attributes: Option<Box<Attributes>> = 2,
+        pub attributes: Option<Box<VersionAttributes>> = 2,
     }
 }
 

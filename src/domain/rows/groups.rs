@@ -29,12 +29,12 @@ record! {
 
 impl Group {
     /// The user's index in `members`, or the insertion point.
-    pub(crate) fn place_of(&self, user: UserId) -> Result<usize, usize> {
+    pub(crate) fn position_of(&self, user: UserId) -> Result<usize, usize> {
         self.members.binary_search_by_key(&user, |member| member.user)
     }
 
     pub(crate) fn member(&self, user: UserId) -> Option<GroupMember> {
-        self.place_of(user).ok().map(|at| self.members[at])
+        self.position_of(user).ok().map(|at| self.members[at])
     }
 }
 

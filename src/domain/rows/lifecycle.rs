@@ -108,7 +108,8 @@ impl LifecycleDay {
         self.ms.saturating_mul(days.into())
     }
 
-    /// The end of a period of `days`. As at Amazon, it is rounded up to midnight in UTC; a shortened day has no midnight.
+    /// The end of a period of `days`. As at Amazon, it is rounded up to midnight in UTC; a shortened day has no
+    /// midnight.
     pub(crate) fn after(self, start: WallTime, days: u32) -> WallTime {
         let end = start.0.saturating_add(self.times(days));
         WallTime(if self == Self::REAL { end.div_ceil(self.ms).saturating_mul(self.ms) } else { end })
@@ -118,10 +119,11 @@ impl LifecycleDay {
 choice! {
     /// An item that a scan has found to be due. `apply` checks it again.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum Expired as "expired item" {
+    pub enum ExpiredItem as "expired item" {
         /// The current version of a file, which may be a delete marker.
         Current { file_id: FileId = 1, version: Version = 2 } = 1,
-        /// `successor` is a newer version that stays. Its age is a lower bound for the time since `version` was superseded.
+        /// `successor` is a newer version that stays. Its age is a lower bound for the time since `version` was
+        /// superseded.
         Noncurrent { file_id: FileId = 1, version: Version = 2, successor: Version = 3 } = 2,
         /// An empty folder object.
         Folder { file_id: FileId = 1 } = 3,
@@ -136,7 +138,7 @@ record! {
         /// The open directories, from the bucket down. Empty when the tree is finished.
         pub(crate) levels: Vec<ScanLevel> = 1,
         /// The file at which the last level stands has been examined down to this version.
-        pub(crate) within: Option<ScanPosition> = 2,
+        pub(crate) within: Option<LifecycleScanPosition> = 2,
         /// The next key in `Uploads`.
         pub(crate) upload: Vec<u8> = 3,
     }
@@ -153,7 +155,7 @@ record! {
 
 record! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub(crate) struct ScanPosition as "position among versions" {
+    pub(crate) struct LifecycleScanPosition as "position among versions" {
         pub(crate) file_id: FileId = 1,
         pub(crate) below: Version = 2,
         /// The oldest of the examined versions that stays.

@@ -1,6 +1,6 @@
 //! The rows of background work: garbage, holds, queued repairs and sweeps.
 
-use super::Replaced;
+use super::ReplacedMarker;
 use crate::record::Schema;
 use crate::record::declare::{numbered, record};
 use crate::{ClusterTime, ExtentAt};
@@ -8,12 +8,12 @@ use crate::{ClusterTime, ExtentAt};
 record! {
     /// A copy whose bytes are to be deleted. Its key names server, blob and copy.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Garbage as "garbage row" {
+    pub struct GarbageRow as "garbage row" {
         pub since: ClusterTime = 1,
         pub deleted_at: Option<ClusterTime> = 2,
         /// The size of an orphan in quarantine; `None` for a copy that a command has released.
         pub orphan_bytes: Option<u64> = 3 since Schema::SECOND,
-        pub replaced: Option<Replaced> = 60 since Schema::THIRD,
+        pub replaced: Option<ReplacedMarker> = 60 since Schema::THIRD,
         /// The orphan may stem from an unnoticed rollback, so it stays until an admin has confirmed the index.
         pub needs_confirmation: bool = 61 since Schema::THIRD,
     }
@@ -34,7 +34,7 @@ numbered! {
 
 record! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Repair as "repair" {
+    pub struct QueuedRepair as "repair" {
         pub reason: RepairReason = 1,
         pub since: ClusterTime = 2,
     }
@@ -68,7 +68,8 @@ record! {
         pub resting: bool = 4,
         /// The sweep was requested again after it began, so another pass follows.
         pub again: bool = 5 since Schema::FIRST,
-        /// `copies` changed before an earlier change was complete, so some files may have too many copies and others too few.
+        /// `copies` changed before an earlier change was complete, so some files may have too many copies and others
+        /// too few.
         pub mixed: bool = 6 since Schema::SECOND,
     }
 }
@@ -76,7 +77,7 @@ record! {
 record! {
     /// Suspends the deletion of garbage until it expires or is released.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Hold as "hold" {
+    pub struct GarbageHold as "hold" {
         pub since: ClusterTime = 1,
         pub expires_at: ClusterTime = 2,
     }

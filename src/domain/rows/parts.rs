@@ -2,13 +2,13 @@
 
 use super::{ContentId, Sha256, WallTime};
 use crate::Md5;
-use crate::attributes::{Attributes, Checksum};
+use crate::attributes::{ClientChecksum, VersionAttributes};
 use crate::record::declare::record;
 
 record! {
     /// The totals over a content's pieces.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub struct Pieces as "pieces" {
+    pub struct PieceTotals as "pieces" {
         pub size: u64 = 1,
         pub pieces: u64 = 2,
         /// The number of extents in all pieces.
@@ -24,7 +24,7 @@ record! {
         pub content_id: ContentId = 1,
         pub size: u64 = 2,
         /// The checksum that was uploaded with the part.
-        pub checksum: Option<Checksum> = 3,
+        pub checksum: Option<ClientChecksum> = 3,
     }
 }
 
@@ -37,7 +37,7 @@ record! {
         pub sha256: Sha256 = 3,
         pub put_at: WallTime = 4,
         /// Contains only digests.
-        pub attributes: Option<Box<Attributes>> = 5,
+        pub attributes: Option<Box<VersionAttributes>> = 5,
     }
 }
 
@@ -50,10 +50,10 @@ pub enum PartDigest {
 }
 
 impl Part {
-    pub(crate) fn has(&self, digest: PartDigest) -> bool {
+    pub(crate) fn has_digest(&self, digest: PartDigest) -> bool {
         match digest {
             PartDigest::Sha256(sha256) => self.sha256 == sha256,
-            PartDigest::Md5(md5) => self.attributes.as_ref().is_some_and(|said| said.md5 == Some(md5)),
+            PartDigest::Md5(md5) => self.attributes.as_ref().is_some_and(|attributes| attributes.md5 == Some(md5)),
         }
     }
 }
@@ -61,21 +61,21 @@ impl Part {
 record! {
     /// The additional state of a multipart upload.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub struct Parts as "parts of an upload" {
+    pub struct MultipartState as "parts of an upload" {
         /// Incremented by every uploaded part. A completion states the revision against which its list was validated.
         pub revision: u64 = 1,
         /// The number of parts that have not become pieces yet.
         pub count: u64 = 2,
         /// The total size of the parts and pieces.
         pub bytes: u64 = 3,
-        pub completing: Option<Completing> = 4,
+        pub completing: Option<MultipartCompletion> = 4,
     }
 }
 
 record! {
     /// The progress of assembling an upload's parts. Once this begins, the list of parts is final.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Completing as "completion of an upload" {
+    pub struct MultipartCompletion as "completion of an upload" {
         /// The digest of the list of parts.
         pub digest: Sha256 = 1,
         /// The number of listed parts, and their total size.
@@ -88,8 +88,8 @@ record! {
 
 /// A multipart upload as its user sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartsStat {
+pub struct MultipartUploadStat {
     pub upload_id: ContentId,
     pub upload: super::Upload,
-    pub parts: Parts,
+    pub parts: MultipartState,
 }

@@ -20,26 +20,26 @@ single! {
 record! {
     /// The number and size of an entry's properties. An entry without properties has no totals, which saves a scan.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub struct PropertySum as "sum of properties" {
+    pub struct PropertyTotals as "sum of properties" {
         pub names: u32 = 1,
         /// The total size of the names and values.
         pub bytes: u32 = 2,
     }
 }
 
-impl PropertySum {
+impl PropertyTotals {
     pub(crate) fn add(&mut self, name: &str, value: &str) {
         self.names = self.names.saturating_add(1);
         self.bytes = self.bytes.saturating_add(size(name, value));
     }
 
-    pub(crate) fn take(&mut self, name: &str, value: &str) {
+    pub(crate) fn remove(&mut self, name: &str, value: &str) {
         self.names = self.names.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(size(name, value));
     }
 
     /// The form that an entry stores: `None` if there are no properties.
-    pub(crate) fn kept(self) -> Option<Self> {
+    pub(crate) fn stored(self) -> Option<Self> {
         (self != Self::default()).then_some(self)
     }
 }

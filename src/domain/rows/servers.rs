@@ -5,7 +5,7 @@ use crate::record::Schema;
 use crate::record::declare::{numbered, record};
 use crate::{BlobId, ClusterTime, Epoch, Incarnation, Replica, ServerId, ServerUuid, WallTime};
 
-const FLAPS_FORGIVEN: u32 = 2;
+const TOLERATED_FLAPS: u32 = 2;
 const FIRST_WAIT_MS: u64 = 10 * 1000;
 const MAX_WAIT_MS: u64 = 10 * 60 * 1000;
 
@@ -57,14 +57,14 @@ record! {
         pub previous: Option<Incarnation> = 18,
         /// The progress of a recount after the counters were found inconsistent. The counters are unreliable until it
         /// ends.
-        pub recount: Option<Recount> = 19 since Schema::FIRST,
+        pub recount: Option<RecountProgress> = 19 since Schema::FIRST,
         /// After an announced restart, repair of the server's copies is postponed until this time. Without an
         /// announcement, the leader uses its configured grace period.
         pub awaited_until: Option<ClusterTime> = 20 since Schema::FIRST,
         /// The first epoch whose copies are valid; `None` means the current epoch.
         pub counted_from: Option<Epoch> = 21 since Schema::FIRST,
         /// The copies that the server held when its machine crashed, and has not confirmed yet.
-        pub doubt: Option<Doubt> = 22 since Schema::FIRST,
+        pub doubt: Option<UnconfirmedCopies> = 22 since Schema::FIRST,
         /// Its `server.machine`; empty if that is not set. Use [`Server::machine`].
         pub named_machine: String = 30 since Schema::SECOND,
     }
@@ -73,11 +73,11 @@ record! {
 record! {
     /// Copies that a file server has not confirmed yet: see `Confirm`.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub struct Doubt as "doubt" {
+    pub struct UnconfirmedCopies as "doubt" {
         /// Copies of this and later epochs become valid again on confirmation.
         pub from: Epoch = 1,
         /// The server's counters after confirmation; `None` if they need a recount.
-        pub tally: Option<Tally> = 2,
+        pub tally: Option<ReplicaTally> = 2,
         /// When the copies first became unconfirmed.
         pub since: ClusterTime = 3,
     }
@@ -87,16 +87,16 @@ record! {
     /// A partial recount of a server's copies, covering all blobs up to `through`. It stays exact while extents change,
     /// because changes to those blobs update it too.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub struct Recount as "recount" {
+    pub struct RecountProgress as "recount" {
         pub through: Option<BlobId> = 1,
-        pub tally: Tally = 2,
+        pub tally: ReplicaTally = 2,
     }
 }
 
 record! {
     /// Counts of the replicas recorded on one server. See `Server`.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub struct Tally as "tally" {
+    pub struct ReplicaTally as "tally" {
         pub primaries: u64 = 1,
         pub backups: u64 = 2,
         pub bytes: u64 = 3,
@@ -104,7 +104,7 @@ record! {
     }
 }
 
-impl Tally {
+impl ReplicaTally {
     /// Adds or subtracts one copy. Returns false on underflow, which means that the counters are inconsistent. A sum
     /// that overflows saturates, as it would in any recount.
     pub(crate) fn step(&mut self, stale: bool, position: usize, size: u64, add: bool) -> bool {
@@ -124,13 +124,13 @@ impl Tally {
         exact
     }
 
-    pub(crate) fn named(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.primaries.saturating_add(self.backups).saturating_add(self.stale)
     }
 
     /// The tally in the server's next epoch, in which every replica is stale.
-    pub(crate) fn aged(&self) -> Self {
-        Self { stale: self.named(), ..Self::default() }
+    pub(crate) fn all_stale(&self) -> Self {
+        Self { stale: self.total(), ..Self::default() }
     }
 }
 
@@ -198,49 +198,49 @@ impl Server {
 
     /// Whether a replica becomes valid once the server confirms its copies.
     pub fn is_in_doubt(&self, replica: &Replica) -> bool {
-        let doubted = |doubt: Doubt| (doubt.from..=self.epoch).contains(&replica.epoch);
-        !replica.damaged && self.is_stale(replica.epoch) && self.doubt.is_some_and(doubted)
+        let covers = |doubt: UnconfirmedCopies| (doubt.from..=self.epoch).contains(&replica.epoch);
+        !replica.damaged && self.is_stale(replica.epoch) && self.doubt.is_some_and(covers)
     }
 
     /// Starts a new epoch, which makes all of the server's copies stale. With `may_confirm`, `Confirm` can revalidate
     /// those that were valid.
-    pub(crate) fn renew(&mut self, may_vouch: bool, now: ClusterTime) {
+    pub(crate) fn begin_epoch(&mut self, may_confirm: bool, now: ClusterTime) {
         let exact = self.recount.is_none().then(|| self.tally());
-        let doubt = self.doubt.unwrap_or(Doubt { from: self.counted_from(), tally: exact, since: now });
-        self.doubt = may_vouch.then_some(doubt);
+        let doubt = self.doubt.unwrap_or(UnconfirmedCopies { from: self.counted_from(), tally: exact, since: now });
+        self.doubt = may_confirm.then_some(doubt);
         self.counted_from = None;
         self.epoch = Epoch(self.epoch.0.saturating_add(1));
-        self.recount = self.recount.map(|recount| Recount { tally: recount.tally.aged(), ..recount });
-        self.set_tally(self.tally().aged());
+        self.recount = self.recount.map(|recount| RecountProgress { tally: recount.tally.all_stale(), ..recount });
+        self.set_tally(self.tally().all_stale());
     }
 
     /// Makes the unconfirmed copies valid again. Returns whether a confirmation was pending.
     pub(crate) fn confirm(&mut self) -> bool {
-        let Some(Doubt { from, tally, .. }) = self.doubt.take() else { return false };
+        let Some(UnconfirmedCopies { from, tally, .. }) = self.doubt.take() else { return false };
         self.counted_from = Some(from);
         match tally {
             Some(tally) => self.set_tally(tally),
-            None => self.recount = Some(Recount::default()),
+            None => self.recount = Some(RecountProgress::default()),
         }
         true
     }
 
     /// The number of replicas recorded on this server, valid or not.
     pub fn named(&self) -> u64 {
-        self.tally().named()
+        self.tally().total()
     }
 
-    pub(crate) fn tally(&self) -> Tally {
-        Tally { primaries: self.primaries, backups: self.backups, bytes: self.bytes, stale: self.stale }
+    pub(crate) fn tally(&self) -> ReplicaTally {
+        ReplicaTally { primaries: self.primaries, backups: self.backups, bytes: self.bytes, stale: self.stale }
     }
 
     /// The tally to use for placement, which includes unconfirmed copies.
-    pub(crate) fn expected(&self) -> Tally {
+    pub(crate) fn expected_tally(&self) -> ReplicaTally {
         self.doubt.and_then(|doubt| doubt.tally).unwrap_or_else(|| self.tally())
     }
 
-    pub(crate) fn set_tally(&mut self, tally: Tally) {
-        Tally { primaries: self.primaries, backups: self.backups, bytes: self.bytes, stale: self.stale } = tally;
+    pub(crate) fn set_tally(&mut self, tally: ReplicaTally) {
+        ReplicaTally { primaries: self.primaries, backups: self.backups, bytes: self.bytes, stale: self.stale } = tally;
     }
 
     /// Whether the server is known to have no recorded replicas.
@@ -268,7 +268,7 @@ impl Server {
     /// enough other servers. This lasts 10 s after the third consecutive failure, and doubles with each further one, up
     /// to ten minutes.
     pub fn is_unsteady(&self, now: ClusterTime) -> bool {
-        let wait_ms = match self.flaps.checked_sub(FLAPS_FORGIVEN + 1) {
+        let wait_ms = match self.flaps.checked_sub(TOLERATED_FLAPS + 1) {
             None => 0,
             Some(doublings) => FIRST_WAIT_MS.saturating_mul(2_u64.saturating_pow(doublings)).min(MAX_WAIT_MS),
         };
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_dies_again_and_again_is_spared_for_longer_each_time() {
+    fn flapping_server_is_avoided_with_exponential_backoff() {
         let mut server = Server::new(ServerId(1), ServerUuid(1), ClusterTime(1_000_000));
         let mut until = |flaps| {
             server.flaps = flaps;

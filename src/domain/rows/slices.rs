@@ -13,8 +13,9 @@ pub const MAX_LEVEL: u32 = 32;
 record! {
     /// A node of the copy-on-write B-tree of a patched content. Bytes that no slice covers are zeros.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Slices as "slices" {
-        /// The size of the content in a root, and 0 in other nodes. Versions and drafts refer only to roots, and nodes never do.
+    pub struct SliceNode as "slices" {
+        /// The size of the content in a root, and 0 in other nodes. Versions and drafts refer only to roots, and nodes
+        /// never do.
         pub size: u64 = 1,
         /// At level 1 the slices refer to contents that hold data. Above, they refer to nodes of the next lower level.
         pub level: u32 = 2 since Schema::SECOND,
@@ -52,7 +53,7 @@ impl Slice {
 record! {
     /// The origin of a version that a patch created.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Lineage as "lineage" {
+    pub struct PatchLineage as "lineage" {
         /// The version that created the file or last replaced it as a whole.
         pub origin: Version = 1,
         /// The client's random name for its open file, or 0. The same writer's next patch drops this version.
@@ -71,8 +72,8 @@ record! {
 }
 
 record! {
-    /// A private, patchable copy of a file's content. It stages a change that is too large for one command, or keeps an open
-    /// file after it is unlinked.
+    /// A private, patchable copy of a file's content. It stages a change that is too large for one command, or keeps an
+    /// open file after it is unlinked.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Draft as "draft" {
         /// Only requests with this key, or without a key if there is none, can use the draft.

@@ -1,9 +1,9 @@
 //! Unfinished uploads, dead contents, and the pins of long reads.
 
-use super::{ClusterTime, FileId, Parts, UserId, WallTime};
-use crate::attributes::Attributes;
+use super::{ClusterTime, FileId, MultipartState, UserId, WallTime};
+use crate::attributes::VersionAttributes;
 use crate::record::declare::record;
-use crate::terms::Purpose;
+use crate::terms::UploadPurpose;
 
 record! {
     /// An unfinished upload, keyed by its user and the id of its content.
@@ -25,10 +25,10 @@ record! {
         pub expires_at: ClusterTime = 7,
         pub wall_expires_at: WallTime = 8,
         /// The attributes known so far.
-        pub attributes: Option<Box<Attributes>> = 9,
-        pub purpose: Purpose = choice,
+        pub attributes: Option<Box<VersionAttributes>> = 9,
+        pub purpose: UploadPurpose = choice,
         /// Present for a multipart upload.
-        pub parts: Option<Parts> = 30,
+        pub parts: Option<MultipartState> = 30,
         /// If a bound access key began the upload, the directory that the key is bound to.
         pub within: Option<FileId> = 40,
     }
@@ -37,7 +37,7 @@ record! {
 record! {
     /// A content without references. Its key holds the time at which it may be reaped.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    pub(crate) struct Dead as "dead content" {
+    pub(crate) struct DeadContent as "dead content" {
         /// When the last reference was removed.
         pub(crate) since: ClusterTime = 1,
         /// The data before this offset has been reaped.
@@ -48,7 +48,7 @@ record! {
 record! {
     /// Keeps a content from being reaped during a read that outlasts the garbage linger period.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub struct Pin as "pin" {
+    pub struct ContentPin as "pin" {
         pub user: UserId = 1,
         pub expires_at: ClusterTime = 2,
     }

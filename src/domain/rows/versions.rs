@@ -1,7 +1,7 @@
 //! Files, their versions, the trash and quota usage.
 
-use super::{ClusterTime, ContentId, Fence, FilePath, Lineage, Sha256, UserId, Version, WallTime};
-use crate::attributes::{Attributes, Origin, joined};
+use super::{ClusterTime, ContentId, Fence, FilePath, PatchLineage, Sha256, UserId, Version, WallTime};
+use crate::attributes::{ImportOrigin, VersionAttributes, merged};
 use crate::record::declare::record;
 use crate::terms::{Etag, NewContent, VersionId};
 use crate::{FileId, Schema};
@@ -21,7 +21,8 @@ record! {
         pub highest: Option<Version> = 5 since Schema::SECOND,
         /// The older version whose version id is `null`.
         pub null_version: Option<Version> = 6 since Schema::SECOND,
-        /// The version that the first patch after a restore or a rollback built on. Other writers may still build on it.
+        /// The version that the first patch after a restore or a rollback built on. Other writers may still build on
+        /// it.
         pub survivor: Option<Version> = 40 since Schema::THIRD,
     }
 }
@@ -70,11 +71,12 @@ record! {
         pub sha256: Option<Sha256> = 4,
         pub content_type: String = 5,
         pub made_by: UserId = 6,
-        pub attributes: Option<Box<Attributes>> = 7,
+        pub attributes: Option<Box<VersionAttributes>> = 7,
         /// A delete marker, which has no content: `content_id` and `size` are 0.
         pub marker: bool = 8 since Schema::SECOND,
-        pub lineage: Option<Lineage> = 9 since Schema::SECOND,
-        /// Bytes that the next newer version is known to share with it, and that are charged there. 0 in a current version.
+        pub lineage: Option<PatchLineage> = 9 since Schema::SECOND,
+        /// Bytes that the next newer version is known to share with it, and that are charged there. 0 in a current
+        /// version.
         pub shared: u64 = 10 since Schema::SECOND,
     }
 }
@@ -111,7 +113,7 @@ impl FileVersion {
         self.size.saturating_sub(self.shared)
     }
 
-    pub(crate) fn imported(&self) -> Option<&Origin> {
+    pub(crate) fn imported(&self) -> Option<&ImportOrigin> {
         self.attributes.as_ref()?.origin.as_ref()
     }
 
@@ -125,7 +127,7 @@ impl FileVersion {
     }
 
     /// Changes the attributes and keeps them in their stored form.
-    pub(crate) fn edit(&mut self, change: impl FnOnce(&mut Attributes)) {
+    pub(crate) fn edit(&mut self, change: impl FnOnce(&mut VersionAttributes)) {
         let mut attributes = self.attributes.take().map(|attributes| *attributes).unwrap_or_default();
         change(&mut attributes);
         self.attributes = attributes.kept();
@@ -142,7 +144,7 @@ impl NewContent {
             sha256: Some(self.sha256),
             content_type: self.content_type.clone(),
             made_by,
-            attributes: joined(self.attributes.as_deref(), None),
+            attributes: merged(self.attributes.as_deref(), None),
             marker: false,
             lineage: None,
             shared: 0,
@@ -176,7 +178,7 @@ impl OldVersion {
 record! {
     /// An entry in the trash, keyed by owner, deletion time and entry id.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    pub struct Trashed as "deleted entry" {
+    pub struct TrashedEntry as "deleted entry" {
         /// The path from which the entry was deleted.
         pub path: FilePath = 1,
         pub deleted_by: UserId = 2,
@@ -188,7 +190,8 @@ record! {
 }
 
 record! {
-    /// A user's usage and quota. Copies, old versions and the trash count in full, except for bytes that a patch left unchanged.
+    /// A user's usage and quota. Copies, old versions and the trash count in full, except for bytes that a patch left
+    /// unchanged.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Usage as "usage" {
         pub bytes: u64 = 1,
@@ -199,7 +202,8 @@ record! {
         pub max_files: Option<u64> = 4,
         /// The number of unfinished uploads. Their bytes count in `bytes`.
         pub uploads: u64 = 5,
-        /// The size of the stored contents that patches have split or compaction has written. `bytes` may count far less for them.
+        /// The size of the stored contents that patches have split or compaction has written. `bytes` may count far
+        /// less for them.
         pub patch_bytes: u64 = 6 since Schema::SECOND,
     }
 }

@@ -1,24 +1,24 @@
 //! Rules for signups, admin rights and the removal of accounts.
 
-use super::{Reached, account, is_unused};
-use crate::rows::{Identity, Invite, Usage, User};
-use crate::stop::{Stop, reject, require};
+use super::{ResolvedEntry, is_unused, logged_in_account};
+use crate::rows::{Invite, OidcIdentity, Usage, User};
+use crate::rule_error::{RuleError, reject, require};
 use crate::tables;
-use crate::terms::{Admission, Policy, SignupMode};
+use crate::terms::{Policy, SignupAdmission, SignupMode};
 use crate::{ClusterTime, Fault, Fence, FileId, ReadStore, RejectionKind, Sha256, UserId};
 
 /// The caller's account, which must be an admin's.
-pub(crate) fn admin(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
-    let user = account(store, user)?;
+pub(crate) fn admin(store: &dyn ReadStore, user: UserId) -> Result<User, RuleError> {
+    let user = logged_in_account(store, user)?;
     require(user.admin, RejectionKind::Forbidden, "this operation is for admins only: ask an admin")?;
     Ok(user)
 }
 
 /// Looks up the target account of an admin's command.
-pub(crate) fn named(store: &dyn ReadStore, username: &str) -> Result<User, Stop> {
-    let nobody = || reject(RejectionKind::NotFound, "there is no such account: check the username");
-    let id = tables::user_id(store, username)?.ok_or_else(nobody)?;
-    let user = tables::user(store, id)?.ok_or_else(nobody)?;
+pub(crate) fn account_by_name(store: &dyn ReadStore, username: &str) -> Result<User, RuleError> {
+    let no_account = || reject(RejectionKind::NotFound, "there is no such account: check the username");
+    let id = tables::user_id(store, username)?.ok_or_else(no_account)?;
+    let user = tables::user(store, id)?.ok_or_else(no_account)?;
     let removed = tables::removal(store, id)?.is_some();
     require(!removed, RejectionKind::NotFound, "this account is being removed: wait until the removal has finished")?;
     Ok(user)
@@ -26,10 +26,10 @@ pub(crate) fn named(store: &dyn ReadStore, username: &str) -> Result<User, Stop>
 
 /// Refuses to move or remove an entry that is being transferred to a removed account's heir, because the transfer's
 /// walk would miss it.
-pub(crate) fn check_handed_over(store: &dyn ReadStore, reached: &Reached) -> Result<(), Stop> {
+pub(crate) fn check_not_in_handover(store: &dyn ReadStore, resolved: &ResolvedEntry) -> Result<(), RuleError> {
     for (user, removal) in tables::removals(store)? {
-        let entry = &reached.entry;
-        let inside = entry.file_id == removal.root || reached.above.contains(&removal.root);
+        let entry = &resolved.entry;
+        let inside = entry.file_id == removal.root || resolved.ancestors.contains(&removal.root);
         require(
             entry.owner != user && !(inside && entry.is_directory() && !removal.walked),
             RejectionKind::Locked,
@@ -61,19 +61,19 @@ pub(crate) fn is_in_use(store: &dyn ReadStore, user: &User) -> Result<bool, Faul
 }
 
 /// Checks that this kind of admission may create an account. An invitation itself is validated separately.
-pub(crate) fn admit(store: &dyn ReadStore, policy: &Policy, by: &Admission) -> Result<(), Stop> {
-    let detail = match (by, is_unused(store)?, policy.signup()) {
-        (Admission::Setup, true, _) => return Ok(()),
-        (Admission::Setup, false, _) => {
+pub(crate) fn admit(store: &dyn ReadStore, policy: &Policy, admission: &SignupAdmission) -> Result<(), RuleError> {
+    let detail = match (admission, is_unused(store)?, policy.signup()) {
+        (SignupAdmission::Setup, true, _) => return Ok(()),
+        (SignupAdmission::Setup, false, _) => {
             "the setup code was already used for the first account: sign up without it, or ask an admin"
         }
         (_, true, _) => {
             "the first account needs the setup code: find it in the log of a directory node, or run `ringmaster \
              setup-code`"
         }
-        (Admission::Open, false, SignupMode::Open)
-        | (Admission::Invite(_), false, SignupMode::Open | SignupMode::Invite) => return Ok(()),
-        (Admission::Open, false, SignupMode::Invite) => "signing up requires an invitation: ask an admin for one",
+        (SignupAdmission::Open, false, SignupMode::Open)
+        | (SignupAdmission::Invite(_), false, SignupMode::Open | SignupMode::Invite) => return Ok(()),
+        (SignupAdmission::Open, false, SignupMode::Invite) => "signing up requires an invitation: ask an admin for one",
         (_, false, SignupMode::Closed) => "signups are closed: ask an admin to create an account",
     };
     Err(reject(RejectionKind::Forbidden, detail))
@@ -81,27 +81,31 @@ pub(crate) fn admit(store: &dyn ReadStore, policy: &Policy, by: &Admission) -> R
 
 /// Checks that a user whom an identity provider has authenticated may create an account. `provider_may_enroll` allows
 /// this in any signup mode.
-pub(crate) fn admit_identified(store: &dyn ReadStore, policy: &Policy, vouched: bool) -> Result<(), Stop> {
+pub(crate) fn admit_identified(
+    store: &dyn ReadStore,
+    policy: &Policy,
+    provider_may_enroll: bool,
+) -> Result<(), RuleError> {
     if is_unused(store)? {
-        return admit(store, policy, &Admission::Open);
+        return admit(store, policy, &SignupAdmission::Open);
     }
-    let open = vouched || policy.signup() == SignupMode::Open;
+    let open = provider_may_enroll || policy.signup() == SignupMode::Open;
     let detail = "single sign-on does not create accounts on this cluster: ask an admin for an account, log in to it, and link \
          your identity on the account page";
     require(open, RejectionKind::Forbidden, detail)
 }
 
 /// The enabled account that is linked to an identity.
-pub(crate) fn identified(store: &dyn ReadStore, identity: &Identity) -> Result<User, Stop> {
+pub(crate) fn account_by_identity(store: &dyn ReadStore, identity: &OidcIdentity) -> Result<User, RuleError> {
     let unlinked = || reject(RejectionKind::Unauthenticated, "no account is linked to this identity: log in again");
-    let user = tables::identified(store, identity)?.ok_or_else(unlinked)?;
+    let user = tables::user_id_by_identity(store, identity)?.ok_or_else(unlinked)?;
     let user = tables::user(store, user)?.ok_or_else(unlinked)?;
     require(!user.disabled, RejectionKind::Forbidden, "this account is disabled: ask an admin")?;
     Ok(user)
 }
 
 /// An unused invitation that has not expired.
-pub(crate) fn standing_invite(store: &dyn ReadStore, hash: &Sha256, now: ClusterTime) -> Result<Invite, Stop> {
+pub(crate) fn valid_invite(store: &dyn ReadStore, hash: &Sha256, now: ClusterTime) -> Result<Invite, RuleError> {
     let invite = tables::invite(store, hash)?.filter(|invite| invite.expires_at > now);
     invite.ok_or_else(|| {
         reject(RejectionKind::Forbidden, "this invitation was already used, or has expired: ask for a new one")

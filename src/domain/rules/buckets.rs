@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::reach::{Reached, reach, trace};
+use super::resolve::{ResolvedEntry, resolve, resolve_as};
 use crate::attributes::Tags;
 use crate::rows::{
     Bucket, BucketDocument, Cors, CorsRule, DefaultLock, Entry, NO_PARENT, ObjectLockSettings, Ownership,
     PublicAccessBlock, PublishedName, Versioning,
 };
-use crate::stop::{Stop, require, settle};
+use crate::rule_error::{RuleError, require, split_rejection};
 use crate::tables::{self, MAX_BUCKETS};
 use crate::terms::FileRef;
-use crate::{Fault, FileId, ReadStore, RejectionKind, Scoped, UserId, iam};
+use crate::{Fault, FileId, ReadStore, RejectionKind, ScopedStore, UserId, iam};
 
 /// The most buckets of one user that have settings or a published name.
 const MAX_BUCKETS_OF_USER: usize = 200;
@@ -47,7 +47,8 @@ pub(crate) fn published_bucket(store: &dyn ReadStore, name: &str) -> Result<Opti
 
 /// The bucket that a name means to a user, or to an anonymous client. This grants no access to it.
 ///
-/// The bucket that contains the access key's directory comes first, then the user's own directory, then the published bucket.
+/// The bucket that contains the access key's directory comes first, then the user's own directory, then the published
+/// bucket.
 pub(crate) fn resolve_bucket(store: &dyn ReadStore, user: Option<UserId>, name: &str) -> Result<Option<Entry>, Fault> {
     if !is_bucket_name(name) {
         return Ok(None);
@@ -69,9 +70,9 @@ pub(crate) fn resolve_bucket(store: &dyn ReadStore, user: Option<UserId>, name: 
 /// The bucket that is, or contains, the item to which the access key is bound.
 pub(crate) fn bound_bucket(store: &dyn ReadStore, user: UserId) -> Result<Option<Entry>, Fault> {
     let Some(id) = store.scope().and_then(|scope| scope.bound_to) else { return Ok(None) };
-    let Ok(bound) = settle(trace(&Scoped::whole(store), user, id))? else { return Ok(None) };
-    // `above` ends with the root.
-    match bound.above[..] {
+    let Ok(bound) = split_rejection(resolve_as(&ScopedStore::unscoped(store), user, id))? else { return Ok(None) };
+    // `ancestors` ends with the root.
+    match bound.ancestors[..] {
         [] => Ok(None),
         [_] => Ok(Some(bound.entry).filter(Entry::is_directory)),
         [.., bucket, _] => tables::entry(store, bucket),
@@ -81,8 +82,8 @@ pub(crate) fn bound_bucket(store: &dyn ReadStore, user: UserId) -> Result<Option
 /// Whether another user's published name applies to this user. Without this rule, anybody could publish the name that
 /// somebody's backup job is about to create, and receive the backups.
 ///
-/// Anybody can share with any group, but only admins and group managers choose its members. So a share with a group counts
-/// only while the bucket's owner is a member too.
+/// Anybody can share with any group, but only admins and group managers choose its members. So a share with a group
+/// counts only while the bucket's owner is a member too.
 fn is_trusted(store: &dyn ReadStore, user: UserId, bucket: &Entry) -> Result<bool, Fault> {
     if tables::user(store, bucket.owner)?.is_some_and(|owner| owner.admin)
         || tables::bucket(store, bucket.file_id)?.is_some_and(|row| row.attached.contains(&user))
@@ -99,22 +100,23 @@ fn is_trusted(store: &dyn ReadStore, user: UserId, bucket: &Entry) -> Result<boo
 }
 
 /// A bucket whose settings the user may read.
-pub(crate) fn own_bucket(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<Reached, Stop> {
-    let reached = reach(store, user, bucket)?;
-    require(reached.is_own, RejectionKind::Forbidden, "only the owner can access a bucket's settings: ask the owner")?;
+pub(crate) fn own_bucket(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<ResolvedEntry, RuleError> {
+    let resolved = resolve(store, user, bucket)?;
+    require(resolved.is_own, RejectionKind::Forbidden, "only the owner can access a bucket's settings: ask the owner")?;
     // S3 decides for each setting, except at the first schema, which has neither permits nor settings.
     if tables::schema(store)? >= Some(crate::Schema::SECOND) {
         super::links::check_not_link(store, store.scope().filter(|scope| scope.authorized_in.is_none()))?;
     }
-    let is_bucket = reached.entry.is_directory() && reached.above.len() == 1 && is_bucket_name(&reached.entry.name);
+    let is_bucket =
+        resolved.entry.is_directory() && resolved.ancestors.len() == 1 && is_bucket_name(&resolved.entry.name);
     let detail = "this is not a bucket: choose a top-level directory whose name has only letters, digits, dots, dashes \
          and underscores";
     require(is_bucket, RejectionKind::InvalidPath, detail)?;
-    Ok(reached)
+    Ok(resolved)
 }
 
 /// Refuses an access key without the right `manage`. A logged-in user has that right.
-pub(crate) fn check_manage(store: &dyn ReadStore) -> Result<(), Stop> {
+pub(crate) fn check_manage(store: &dyn ReadStore) -> Result<(), RuleError> {
     let detail = "this access key lacks the right `manage`: create one with `ringmaster key create --manage`";
     require(store.scope().is_none_or(|scope| scope.manage), RejectionKind::Forbidden, detail)
 }
@@ -126,7 +128,12 @@ pub(crate) fn public_access_block(store: &dyn ReadStore, bucket: Option<&Bucket>
 }
 
 /// Whether a bucket may get its row, if it has none yet. `divisor` restricts the caller to a fraction of the limits.
-pub(crate) fn check_bucket_row(store: &dyn ReadStore, id: FileId, owner: UserId, divisor: usize) -> Result<(), Stop> {
+pub(crate) fn check_bucket_row(
+    store: &dyn ReadStore,
+    id: FileId,
+    owner: UserId,
+    divisor: usize,
+) -> Result<(), RuleError> {
     if tables::bucket(store, id)?.is_some() {
         return Ok(());
     }
@@ -139,14 +146,14 @@ pub(crate) fn check_bucket_row(store: &dyn ReadStore, id: FileId, owner: UserId,
     require(rows.len() < MAX_BUCKETS / divisor, RejectionKind::QuotaExceeded, detail)
 }
 
-pub(crate) fn check_object_lock_settings(settings: &ObjectLockSettings) -> Result<(), Stop> {
+pub(crate) fn check_object_lock_settings(settings: &ObjectLockSettings) -> Result<(), RuleError> {
     let is_valid = settings.default.is_none_or(DefaultLock::is_valid);
     let detail = "the default period of an object lock needs either 1 to 36,500 days or 1 to 100 years";
     require(is_valid, RejectionKind::InvalidRequest, detail)
 }
 
 /// The invariants of a row, for `check` and for a restore.
-pub(crate) fn check_stored_bucket(row: &Bucket, entry: Option<&Entry>) -> Result<(), Stop> {
+pub(crate) fn check_stored_bucket(row: &Bucket, entry: Option<&Entry>) -> Result<(), RuleError> {
     let is_valid = entry.is_some_and(|entry| entry.is_directory() && entry.owner == row.owner)
         && !row.is_empty()
         && (row.object_lock.is_none() || row.versioning == Some(Versioning::Enabled))
@@ -169,7 +176,7 @@ pub(crate) fn is_stored_name(store: &dyn ReadStore, name: &str, row: &PublishedN
     Ok(is_bucket_name(name) && tables::bucket(store, id)?.is_some_and(has_name))
 }
 
-pub(crate) fn check_bucket_document(document: &BucketDocument) -> Result<(), Stop> {
+pub(crate) fn check_bucket_document(document: &BucketDocument) -> Result<(), RuleError> {
     match document {
         BucketDocument::Policy(policy) => iam::check_policy(policy),
         BucketDocument::Cors(cors) => check_cors(cors),
@@ -178,7 +185,7 @@ pub(crate) fn check_bucket_document(document: &BucketDocument) -> Result<(), Sto
     }
 }
 
-fn check_tags(Tags(tags): &Tags) -> Result<(), Stop> {
+fn check_tags(Tags(tags): &Tags) -> Result<(), RuleError> {
     let invalid = RejectionKind::InvalidRequest;
     require(tags.len() <= MAX_TAGS, invalid, "a bucket can have at most 50 tags: remove some")?;
     let mut names = BTreeSet::new();
@@ -193,7 +200,7 @@ fn check_tags(Tags(tags): &Tags) -> Result<(), Stop> {
     require(are_valid, invalid, detail)
 }
 
-fn check_cors(cors: &Cors) -> Result<(), Stop> {
+fn check_cors(cors: &Cors) -> Result<(), RuleError> {
     let invalid = RejectionKind::InvalidRequest;
     require((1..=MAX_CORS_RULES).contains(&cors.rules.len()), invalid, "a CORS configuration needs 1 to 100 rules")?;
     let mut bytes = 0;
@@ -205,7 +212,7 @@ fn check_cors(cors: &Cors) -> Result<(), Stop> {
     require(bytes <= MAX_CORS_BYTES, invalid, "a CORS configuration is limited to 64 KiB: remove some rules")
 }
 
-fn check_cors_rule(rule: &CorsRule) -> Result<(), Stop> {
+fn check_cors_rule(rule: &CorsRule) -> Result<(), RuleError> {
     let invalid = RejectionKind::InvalidRequest;
     let is_complete = !rule.origins.is_empty() && !rule.methods.is_empty();
     require(is_complete, invalid, "a CORS rule needs at least one origin and one method")?;

@@ -9,10 +9,10 @@
 use super::prepared_policy::PreparedPolicy;
 use crate::attributes::NamedText;
 use crate::client::RequestOrigin;
-use crate::iam::{self, Action, Context, Decision, PolicyCost, Request, Requester, Target};
-use crate::rows::{ConditionTest, Pattern, PatternPart, PolicyCondition, PublicAccessBlock, Statement};
+use crate::iam::{self, Action, ConditionContext, IamDecision, IamRequest, IamRequester, IamTarget, PolicyCost};
+use crate::rows::{ConditionTest, PatternPart, PolicyCondition, PolicyPattern, PolicyStatement, PublicAccessBlock};
+use crate::rule_error::{RuleError, reject};
 use crate::segments::key_segment;
-use crate::stop::{Stop, reject};
 use crate::{Fault, FileId, GroupId, ReadStore, RejectionKind, Schema, UserId, WallTime, tables};
 
 const CONNECTION_KEYS: [&str; 6] =
@@ -22,7 +22,7 @@ const ENTRY_KEYS: [&str; 5] =
     ["s3:existingobjecttag/", "s3:requestobjecttag", "s3:prefix", "s3:versionid", "s3:x-amz-copy-source"];
 
 /// A bucket's policy as it binds one request.
-pub(crate) struct Denials {
+pub(crate) struct PolicyDenials {
     /// Only the `Deny` statements.
     policy: PreparedPolicy,
     pub(super) is_versioned: bool,
@@ -32,16 +32,17 @@ pub(crate) struct Denials {
     user: UserId,
     username: String,
     groups: Vec<GroupId>,
-    context: Context,
+    context: ConditionContext,
     now: WallTime,
 }
 
-/// Whether the owner's request is exempt in all of the owner's buckets. S3 has authorised each bucket of its request by itself.
+/// Whether the owner's request is exempt in all of the owner's buckets. S3 has authorised each bucket of its request by
+/// itself.
 pub(super) fn exempts_owner(store: &dyn ReadStore) -> bool {
     store.scope().is_none_or(|scope| scope.manage || scope.authorized_in.is_some())
 }
 
-impl Denials {
+impl PolicyDenials {
     /// `None` if the top-level entry has no `Deny`, the request is exempt, or S3 has authorised it for this bucket.
     pub(crate) fn of(store: &dyn ReadStore, user: UserId, owner: UserId, top: FileId) -> Result<Option<Self>, Fault> {
         if (user == owner && exempts_owner(store)) || store.scope().is_some_and(|it| it.authorized_in == Some(top)) {
@@ -52,8 +53,8 @@ impl Denials {
         if policy.document.statements.is_empty() || (user == owner && !has_third_schema) {
             return Ok(None);
         }
-        let tests = |statement: &Statement, key: &str| statement.conditions.iter().any(|each| each.key == key);
-        let (mut context, mut now) = (Context::without_connection(), WallTime(0));
+        let tests = |statement: &PolicyStatement, key: &str| statement.conditions.iter().any(|each| each.key == key);
+        let (mut context, mut now) = (ConditionContext::without_connection(), WallTime(0));
         match store.origin() {
             RequestOrigin::Client(request) if has_third_schema => {
                 context =
@@ -114,8 +115,8 @@ impl Denials {
         self.for_any_entry()
     }
 
-    /// Denies an action on objects if the policy might deny it for any key in the directory at `path`. This examines only the
-    /// policy, because a command cannot visit any number of entries.
+    /// Denies an action on objects if the policy might deny it for any key in the directory at `path`. This examines
+    /// only the policy, because a command cannot visit any number of entries.
     pub(super) fn for_any_key_in(mut self, path: &[String]) -> Self {
         let prefix = format!("{}/{}", self.policy.document.bucket, key_of(path, true));
         self.policy.statements_mut().retain_mut(|statement| {
@@ -149,9 +150,15 @@ impl Denials {
         self.evaluate(action, None, &context, &[])
     }
 
-    fn evaluate(&self, action: Action, key: Option<&str>, context: &Context, object_tags: &[NamedText]) -> bool {
-        let requester = Some(Requester { user: self.user, name: &self.username, groups: &self.groups });
-        let target = Target {
+    fn evaluate(
+        &self,
+        action: Action,
+        key: Option<&str>,
+        context: &ConditionContext,
+        object_tags: &[NamedText],
+    ) -> bool {
+        let requester = Some(IamRequester { user: self.user, name: &self.username, groups: &self.groups });
+        let target = IamTarget {
             owner: self.owner,
             policy: Some(&*self.policy.document),
             bucket_acl: None,
@@ -161,15 +168,15 @@ impl Denials {
             object_tags,
         };
         iam::evaluate_cached(
-            &Request { requester, action, key, context, now: self.now },
+            &IamRequest { requester, action, key, context, now: self.now },
             &target,
             &self.policy.searches,
-        ) == Decision::Denied
+        ) == IamDecision::Denied
     }
 }
 
 /// False only if the pattern matches no text with this prefix.
-fn may_match_one_with(pattern: &Pattern, prefix: &str) -> bool {
+fn may_match_one_with(pattern: &PolicyPattern, prefix: &str) -> bool {
     match &pattern.parts[..] {
         [PatternPart::Text(text), rest @ ..] => {
             text.starts_with(prefix) || (!rest.is_empty() && prefix.starts_with(text))
@@ -179,7 +186,7 @@ fn may_match_one_with(pattern: &Pattern, prefix: &str) -> bool {
 }
 
 /// True only if the pattern matches every text with this prefix.
-fn matches_all_with(pattern: &Pattern, prefix: &str) -> bool {
+fn matches_all_with(pattern: &PolicyPattern, prefix: &str) -> bool {
     matches!(&pattern.parts[..], [PatternPart::Text(text), PatternPart::AnyText] if prefix.starts_with(text))
 }
 
@@ -196,7 +203,7 @@ pub(super) fn key_of(path: &[String], is_directory: bool) -> String {
     segments.chain(file.iter().map(String::as_str)).collect()
 }
 
-pub(super) fn refuse_if(is_denied: bool, action: Action) -> Result<(), Stop> {
+pub(super) fn refuse_if(is_denied: bool, action: Action) -> Result<(), RuleError> {
     if !is_denied {
         return Ok(());
     }

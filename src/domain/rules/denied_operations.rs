@@ -5,19 +5,19 @@
 
 use std::collections::BTreeMap;
 
-use super::denial::{Denials, exempts_owner, key_of, refuse_if};
-use super::reach::{Reached, locate, reach, tree_of};
-use super::spot::look;
+use super::denial::{PolicyDenials, exempts_owner, key_of, refuse_if};
+use super::resolve::{ResolvedEntry, locate, resolve, tree_of};
+use super::vacant_path::lookup_path;
 use crate::attributes::NamedText;
 use crate::client::RequestOrigin;
 use crate::iam::Action;
 use crate::rows::{FileVersion, Upload};
-use crate::stop::{Stop, reject, require, settle};
-use crate::terms::{FileRef, PathRef, Purpose};
+use crate::rule_error::{RuleError, reject, require, split_rejection};
+use crate::terms::{FileRef, PathRef, UploadPurpose};
 use crate::{Fault, FileId, FilePath, ReadStore, RejectionKind, UserId, tables};
 
-fn denials_of(store: &dyn ReadStore, user: UserId, reached: &Reached) -> Result<Option<Denials>, Fault> {
-    Ok(reached.denials(store, user)?.filter(|denials| denials.has_third_schema))
+fn denials_of(store: &dyn ReadStore, user: UserId, resolved: &ResolvedEntry) -> Result<Option<PolicyDenials>, Fault> {
+    Ok(resolved.denials(store, user)?.filter(|denials| denials.has_third_schema))
 }
 
 /// A path in a bucket that has a policy. Nothing need exist there.
@@ -33,13 +33,13 @@ impl PolicyPath {
         let (owner, bucket, path) = match file {
             FileRef::Path(at) if at.owner.is_none() && exempts_owner(store) => return Ok(None),
             FileRef::Path(at) => {
-                let Ok(owner) = settle(tree_of(store, user, at))? else { return Ok(None) };
+                let Ok(owner) = split_rejection(tree_of(store, user, at))? else { return Ok(None) };
                 let Some(name) = at.path.components().first() else { return Ok(None) };
                 (owner.user_id, tables::child(store, owner.root, name)?, at.path.clone())
             }
             FileRef::Id(id) => {
-                let Ok((entry, path, above)) = settle(locate(store, *id))? else { return Ok(None) };
-                (entry.owner, above.iter().rev().nth(1).copied(), path)
+                let Ok((entry, path, ancestors)) = split_rejection(locate(store, *id))? else { return Ok(None) };
+                (entry.owner, ancestors.iter().rev().nth(1).copied(), path)
             }
         };
         let Some(bucket) = bucket else { return Ok(None) };
@@ -52,22 +52,24 @@ impl PolicyPath {
             return Ok(None);
         }
         match &upload.purpose {
-            Purpose::Write { at, .. } => Self::find(store, user, &FileRef::Path(at.clone())),
-            Purpose::Update { file, .. } => Self::find(store, user, file),
+            UploadPurpose::Write { at, .. } => Self::find(store, user, &FileRef::Path(at.clone())),
+            UploadPurpose::Update { file, .. } => Self::find(store, user, file),
             _ => Ok(None),
         }
     }
 
-    fn denials(&self, store: &dyn ReadStore, user: UserId) -> Result<Option<Denials>, Fault> {
-        Ok(Denials::of(store, user, self.owner, self.bucket)?.filter(|denials| denials.has_third_schema))
+    fn denials(&self, store: &dyn ReadStore, user: UserId) -> Result<Option<PolicyDenials>, Fault> {
+        Ok(PolicyDenials::of(store, user, self.owner, self.bucket)?.filter(|denials| denials.has_third_schema))
     }
 }
 
-/// `None` also if the user cannot see the path. The operation then fails as not found, which does not reveal the bucket.
-fn denials_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Option<Denials>, Fault> {
+/// `None` also if the user cannot see the path. The operation then fails as not found, which does not reveal the
+/// bucket.
+fn denials_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Option<PolicyDenials>, Fault> {
     let Some(found) = PolicyPath::find(store, user, &FileRef::Path(at.clone()))? else { return Ok(None) };
     let Some(denials) = found.denials(store, user)? else { return Ok(None) };
-    let is_hidden = settle(look(store, user, at))?.is_err_and(|refused| refused.kind == RejectionKind::NotFound);
+    let is_hidden = split_rejection(lookup_path(store, user, at))?
+        .is_err_and(|rejection| rejection.kind == RejectionKind::NotFound);
     Ok((!is_hidden).then_some(denials))
 }
 
@@ -79,28 +81,32 @@ fn tags_of(version: &FileVersion) -> &[NamedText] {
 pub(crate) fn check_actions(
     store: &dyn ReadStore,
     user: UserId,
-    reached: &Reached,
+    resolved: &ResolvedEntry,
     actions: &[Action],
-) -> Result<(), Stop> {
-    let Some(denials) = denials_of(store, user, reached)? else { return Ok(()) };
-    actions.iter().try_for_each(|&action| refuse_if(reached.is_denied(&denials, action), action))
+) -> Result<(), RuleError> {
+    let Some(denials) = denials_of(store, user, resolved)? else { return Ok(()) };
+    actions.iter().try_for_each(|&action| refuse_if(resolved.is_denied(&denials, action), action))
 }
 
 /// Refuses to create a directory whose folder object is denied.
-pub(crate) fn check_new_directory(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<(), Stop> {
+pub(crate) fn check_new_directory(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<(), RuleError> {
     let Some(denials) = denials_at(store, user, at)? else { return Ok(()) };
     refuse_if(denials.creating().denies(Action::PutObject, at.path.components(), true, &[]), Action::PutObject)
 }
 
 /// Refuses a mount's new file if it could not be written afterwards, which would leave it empty.
-pub(crate) fn check_new_inode(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<(), Stop> {
+pub(crate) fn check_new_inode(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<(), RuleError> {
     let Some(denials) = denials_at(store, user, at)? else { return Ok(()) };
     [Action::GetObject, Action::PutObject]
         .into_iter()
         .try_for_each(|action| refuse_if(denials.denies(action, at.path.components(), false, &[]), action))
 }
 
-pub(crate) fn check_version_listing(store: &dyn ReadStore, user: UserId, file: &Reached) -> Result<(), Stop> {
+pub(crate) fn check_version_listing(
+    store: &dyn ReadStore,
+    user: UserId,
+    file: &ResolvedEntry,
+) -> Result<(), RuleError> {
     let Some(denials) = denials_of(store, user, file)? else { return Ok(()) };
     let action = Action::ListBucketVersions;
     refuse_if(denials.denies_prefix(action, &key_of(file.path.components(), false)), action)
@@ -110,9 +116,9 @@ pub(crate) fn check_version_listing(store: &dyn ReadStore, user: UserId, file: &
 pub(crate) fn check_old_version(
     store: &dyn ReadStore,
     user: UserId,
-    file: &Reached,
+    file: &ResolvedEntry,
     old: &FileVersion,
-) -> Result<(), Stop> {
+) -> Result<(), RuleError> {
     let (Some(denials), Some(row)) = (denials_of(store, user, file)?, file.entry.file()) else { return Ok(()) };
     let denials = denials.with("s3:VersionId", &row.id_of(file.entry.file_id, old.version).to_string());
     let check = |action| refuse_if(denials.denies(action, file.path.components(), false, tags_of(old)), action);
@@ -121,9 +127,9 @@ pub(crate) fn check_old_version(
 }
 
 /// Refuses to read a draft, which has the content of its file.
-pub(crate) fn check_draft_read(store: &dyn ReadStore, user: UserId, file: FileId) -> Result<(), Stop> {
-    match settle(reach(store, user, &FileRef::Id(file)))? {
-        Err(refused) if refused.kind == RejectionKind::Forbidden => Err(Stop::Rejected(refused)),
+pub(crate) fn check_draft_read(store: &dyn ReadStore, user: UserId, file: FileId) -> Result<(), RuleError> {
+    match split_rejection(resolve(store, user, &FileRef::Id(file)))? {
+        Err(rejection) if rejection.kind == RejectionKind::Forbidden => Err(RuleError::Rejected(rejection)),
         // An open file stays readable after it is deleted.
         _ => Ok(()),
     }
@@ -133,10 +139,10 @@ pub(crate) fn check_draft_read(store: &dyn ReadStore, user: UserId, file: FileId
 pub(crate) fn check_copy(
     store: &dyn ReadStore,
     user: UserId,
-    source: &Reached,
+    source: &ResolvedEntry,
     copy: &FileVersion,
     to: &PathRef,
-) -> Result<(), Stop> {
+) -> Result<(), RuleError> {
     let tags = tags_of(copy);
     if !tags.is_empty() {
         check_actions(store, user, source, &[Action::GetObjectTagging])?;
@@ -145,8 +151,8 @@ pub(crate) fn check_copy(
     let from = source.path.components();
     let from = format!("{}/{}", from.first().map_or("", String::as_str), key_of(from, false));
     let denials = denials.with("s3:x-amz-copy-source", &from).with_new_tags(tags);
-    let replaced = settle(reach(store, user, &FileRef::Path(to.clone())))?.ok();
-    let replaced = replaced.as_ref().and_then(|there| there.entry.file()).map(|file| tags_of(&file.current));
+    let replaced = split_rejection(resolve(store, user, &FileRef::Path(to.clone())))?.ok();
+    let replaced = replaced.as_ref().and_then(|existing| existing.entry.file()).map(|file| tags_of(&file.current));
     let denials = if replaced.is_some() { denials } else { denials.creating() };
     let has_acl = copy.attributes.as_ref().is_some_and(|attributes| attributes.acl.is_some());
     let actions = [
@@ -166,22 +172,22 @@ pub(crate) fn check_copy(
 pub(crate) fn check_removal(
     store: &dyn ReadStore,
     user: UserId,
-    reached: &Reached,
-    is_filled: bool,
-) -> Result<(), Stop> {
-    let is_bucket = reached.above.len() == 1;
-    if reached.may_take_out() && !is_bucket && !is_filled {
+    resolved: &ResolvedEntry,
+    has_children: bool,
+) -> Result<(), RuleError> {
+    let is_bucket = resolved.ancestors.len() == 1;
+    if resolved.may_remove() && !is_bucket && !has_children {
         return Ok(());
     }
-    let Some(denials) = denials_of(store, user, reached)? else { return Ok(()) };
+    let Some(denials) = denials_of(store, user, resolved)? else { return Ok(()) };
     let detail = "the bucket's policy has a Deny, which would be removed with the bucket: this requires the owner, logged \
          in or with a key that has the manage right";
     require(!is_bucket, RejectionKind::Forbidden, detail)?;
-    refuse_if(reached.is_denied(&denials, Action::DeleteObject), Action::DeleteObject)?;
-    if is_filled { check_subtree(denials, &reached.path, &[Action::DeleteObject]) } else { Ok(()) }
+    refuse_if(resolved.is_denied(&denials, Action::DeleteObject), Action::DeleteObject)?;
+    if has_children { check_subtree(denials, &resolved.path, &[Action::DeleteObject]) } else { Ok(()) }
 }
 
-fn check_subtree(denials: Denials, directory: &FilePath, actions: &[Action]) -> Result<(), Stop> {
+fn check_subtree(denials: PolicyDenials, directory: &FilePath, actions: &[Action]) -> Result<(), RuleError> {
     let denials = denials.for_any_key_in(directory.components());
     let denied = actions.iter().find(|action| denials.denies(**action, directory.components(), true, &[]));
     let Some(action) = denied else { return Ok(()) };
@@ -193,7 +199,12 @@ fn check_subtree(denials: Denials, directory: &FilePath, actions: &[Action]) -> 
 }
 
 /// Refuses a move that would take anything out of the reach of a `Deny`, or put it where a write is denied.
-pub(crate) fn check_move(store: &dyn ReadStore, user: UserId, source: &Reached, to: &PathRef) -> Result<(), Stop> {
+pub(crate) fn check_move(
+    store: &dyn ReadStore,
+    user: UserId,
+    source: &ResolvedEntry,
+    to: &PathRef,
+) -> Result<(), RuleError> {
     use Action::{DeleteObject, GetObject, GetObjectTagging, GetObjectVersion, ListBucket, ListBucketVersions};
     let Some(file) = source.entry.file() else {
         check_foreign_directory_move(store, user, source, to)?;
@@ -230,14 +241,14 @@ pub(crate) fn check_move(store: &dyn ReadStore, user: UserId, source: &Reached, 
     check_copy(store, user, source, &file.current, to)
 }
 
-/// At every schema, only the owner moves a directory into, out of or within a bucket that has a policy: one row would change the
-/// keys of any number of objects.
+/// At every schema, only the owner moves a directory into, out of or within a bucket that has a policy: one row would
+/// change the keys of any number of objects.
 fn check_foreign_directory_move(
     store: &dyn ReadStore,
     user: UserId,
-    source: &Reached,
+    source: &ResolvedEntry,
     to: &PathRef,
-) -> Result<(), Stop> {
+) -> Result<(), RuleError> {
     if source.is_own {
         return Ok(());
     }
@@ -255,13 +266,19 @@ fn check_foreign_directory_move(
 }
 
 /// Refuses an action on an unfinished upload. Whether it may replace a file is decided when it is completed.
-pub(crate) fn check_upload(store: &dyn ReadStore, user: UserId, upload: &Upload, action: Action) -> Result<(), Stop> {
+pub(crate) fn check_upload(
+    store: &dyn ReadStore,
+    user: UserId,
+    upload: &Upload,
+    action: Action,
+) -> Result<(), RuleError> {
     let Some(found) = PolicyPath::of_upload(store, user, upload)? else { return Ok(()) };
     let Some(denials) = found.denials(store, user)? else { return Ok(()) };
     let replaced = tables::user(store, found.owner)?
         .map(|owner| PathRef { owner: Some(owner.username), path: found.path.clone() });
-    let replaced = replaced.map(|at| settle(reach(store, user, &FileRef::Path(at)))).transpose()?.and_then(Result::ok);
-    let tags = replaced.as_ref().and_then(|there| there.entry.file()).map(|file| tags_of(&file.current));
+    let replaced =
+        replaced.map(|at| split_rejection(resolve(store, user, &FileRef::Path(at)))).transpose()?.and_then(Result::ok);
+    let tags = replaced.as_ref().and_then(|existing| existing.entry.file()).map(|file| tags_of(&file.current));
     refuse_if(denials.creating().denies(action, found.path.components(), false, tags.unwrap_or_default()), action)
 }
 
@@ -277,7 +294,7 @@ impl UploadFilter {
         if let Some(is_hidden) = self.is_hidden.get(&found.bucket) {
             return Ok(*is_hidden);
         }
-        let denials = found.denials(store, user)?.map(Denials::for_any_entry);
+        let denials = found.denials(store, user)?.map(PolicyDenials::for_any_entry);
         let is_hidden = denials.is_some_and(|denials| denials.denies_prefix(Action::ListBucketMultipartUploads, ""));
         self.is_hidden.insert(found.bucket, is_hidden);
         Ok(is_hidden)
@@ -288,9 +305,9 @@ impl UploadFilter {
 pub(crate) fn check_restore(
     store: &dyn ReadStore,
     user: UserId,
-    file: &Reached,
+    file: &ResolvedEntry,
     old: &FileVersion,
-) -> Result<(), Stop> {
+) -> Result<(), RuleError> {
     if denials_of(store, user, file)?.is_none() {
         return Ok(());
     }
@@ -300,8 +317,12 @@ pub(crate) fn check_restore(
 }
 
 /// Refuses the dry run of lifecycle rules, which can name any object, version or upload of the bucket.
-pub(crate) fn check_lifecycle_preview(store: &dyn ReadStore, user: UserId, bucket: &Reached) -> Result<(), Stop> {
-    let Some(denials) = denials_of(store, user, bucket)?.map(Denials::for_any_entry) else { return Ok(()) };
+pub(crate) fn check_lifecycle_preview(
+    store: &dyn ReadStore,
+    user: UserId,
+    bucket: &ResolvedEntry,
+) -> Result<(), RuleError> {
+    let Some(denials) = denials_of(store, user, bucket)?.map(PolicyDenials::for_any_entry) else { return Ok(()) };
     [
         Action::GetLifecycleConfiguration,
         Action::ListBucket,

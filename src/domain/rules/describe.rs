@@ -2,25 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use super::hold::standing_lock;
-use crate::response::{Access, ContentStat, LockStat, ReplicaStat, Stat};
+use super::locks::active_lock;
+use crate::response::{AccessLevel, ContentStat, LockStat, ReplicaStat, Stat};
 use crate::rows::{Content, Entry, FileVersion, Lock, Server};
 use crate::{BlobId, Fault, FilePath, ReadStore, ServerId, UserId, tables};
 
 /// Describes entries, and caches the few users and servers that a page of them has in common.
-pub(crate) struct Describer<'a> {
+pub(crate) struct EntryDescriber<'a> {
     store: &'a dyn ReadStore,
     usernames: BTreeMap<UserId, String>,
     servers: BTreeMap<ServerId, Option<Server>>,
 }
 
-impl<'a> Describer<'a> {
+impl<'a> EntryDescriber<'a> {
     pub(crate) fn new(store: &'a dyn ReadStore) -> Self {
         Self { store, usernames: BTreeMap::new(), servers: BTreeMap::new() }
     }
 
-    pub(crate) fn stat(&mut self, entry: &Entry, path: FilePath, access: Access) -> Result<Stat, Fault> {
-        let lock = match standing_lock(self.store, entry)? {
+    pub(crate) fn stat(&mut self, entry: &Entry, path: FilePath, access: AccessLevel) -> Result<Stat, Fault> {
+        let lock = match active_lock(self.store, entry)? {
             Some(lock) => Some(self.lock(lock)?),
             None => None,
         };

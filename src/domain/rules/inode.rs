@@ -1,12 +1,12 @@
 //! Describes an entry to a mount.
 
 use crate::posix::Inode;
-use crate::response::Access;
+use crate::response::AccessLevel;
 use crate::rows::Entry;
 use crate::{Fault, ReadStore, Version, tables};
 
 impl Entry {
-    pub(crate) fn inode(&self, store: &dyn ReadStore, access: Access) -> Result<Inode, Fault> {
+    pub(crate) fn inode(&self, store: &dyn ReadStore, access: AccessLevel) -> Result<Inode, Fault> {
         let subdirectories = self.is_directory().then(|| tables::number_of_subdirectories(store, self.file_id));
         Ok(Inode {
             file_id: self.file_id,
@@ -14,7 +14,7 @@ impl Entry {
             posix: self.posix(),
             size: self.file().map_or(0, |file| file.current.size),
             origin: self.file().map_or(Version(0), |file| file.current.origin()),
-            writable: access >= Access::Write,
+            writable: access >= AccessLevel::Write,
             has_properties: self.properties.is_some(),
             subdirectories: subdirectories.transpose()?.flatten(),
         })

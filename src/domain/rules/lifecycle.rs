@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::object_lock::{Clocks, check_destroy, check_destroy_folder};
+use super::object_lock::{ClockReadings, check_destroy, check_destroy_folder};
 use crate::attributes::NamedText;
 use crate::path::MAX_COMPONENTS;
 use crate::record::Record;
 use crate::rows::{ClockSteps, Entry, File, FileVersion, Lifecycle, LifecycleDay, LifecycleRule, NO_PARENT, Upload};
+use crate::rule_error::{RuleError, require};
 use crate::segments::key_segment;
-use crate::stop::{Stop, require};
-use crate::terms::Purpose;
+use crate::terms::UploadPurpose;
 use crate::{ClusterTime, Fault, FileId, ReadStore, RejectionKind, UserId, Version, WallTime, tables};
 
 /// Amazon's limits.
@@ -23,7 +23,7 @@ const MAX_BYTES: usize = 128 * 1024;
 const MAX_DAYS: u32 = 1_000_000;
 const MAX_DATE: WallTime = WallTime(253_402_214_400_000);
 
-pub(crate) fn check_lifecycle(lifecycle: &Lifecycle) -> Result<(), Stop> {
+pub(crate) fn check_lifecycle(lifecycle: &Lifecycle) -> Result<(), RuleError> {
     let invalid = RejectionKind::InvalidRequest;
     let detail = "a lifecycle configuration needs 1 to 1,000 rules";
     require((1..=MAX_RULES).contains(&lifecycle.rules.len()), invalid, detail)?;
@@ -44,7 +44,7 @@ const fn has_size(rule: &LifecycleRule) -> bool {
     rule.larger_than.is_some() || rule.smaller_than.is_some()
 }
 
-fn check_filter(rule: &LifecycleRule) -> Result<(), Stop> {
+fn check_filter(rule: &LifecycleRule) -> Result<(), RuleError> {
     let invalid = RejectionKind::InvalidRequest;
     let prefix = rule.key_prefix();
     let detail = "the prefix of a lifecycle rule is limited to 1,024 bytes, without control characters";
@@ -57,7 +57,7 @@ fn check_filter(rule: &LifecycleRule) -> Result<(), Stop> {
     require(above < below && i64::try_from(below).is_ok(), invalid, detail)
 }
 
-fn check_actions(rule: &LifecycleRule) -> Result<(), Stop> {
+fn check_actions(rule: &LifecycleRule) -> Result<(), RuleError> {
     let invalid = RejectionKind::InvalidRequest;
     let aborts = rule.abort_upload_days.is_some();
     require(rule.expires_objects() || aborts, invalid, "a lifecycle rule needs at least one action")?;
@@ -80,7 +80,7 @@ fn check_actions(rule: &LifecycleRule) -> Result<(), Stop> {
 ///
 /// A period is over only if both the wall clock and cluster time say so: see [`ClockSteps`]. It starts no earlier than
 /// the object got its key, so each decision takes the object's [`move_times`] as `moves`.
-pub(crate) struct Enforcement {
+pub(crate) struct LifecycleEvaluator {
     pub(crate) bucket: Entry,
     /// Only the enabled rules.
     rules: Vec<LifecycleRule>,
@@ -88,18 +88,18 @@ pub(crate) struct Enforcement {
     /// When the rules were saved, or later.
     saved_at: ClusterTime,
     day: LifecycleDay,
-    clocks: Clocks,
+    clocks: ClockReadings,
     steps: ClockSteps,
 }
 
-impl Enforcement {
+impl LifecycleEvaluator {
     /// Uses the bucket's saved rules, unless `unsaved` ones are given.
     pub(crate) fn new(
         store: &dyn ReadStore,
         bucket: Entry,
         unsaved: Option<Lifecycle>,
         day: LifecycleDay,
-        clocks: Clocks,
+        clocks: ClockReadings,
     ) -> Result<Self, Fault> {
         let row = tables::bucket(store, bucket.file_id)?.unwrap_or_default();
         let (Lifecycle { mut rules, .. }, saved_at) = match unsaved {
@@ -232,7 +232,7 @@ impl Enforcement {
         user: UserId,
         upload: &Upload,
     ) -> Result<Option<(String, &LifecycleRule)>, Fault> {
-        let Purpose::Write { at, .. } = &upload.purpose else { return Ok(None) };
+        let UploadPurpose::Write { at, .. } = &upload.purpose else { return Ok(None) };
         let [bucket, directories @ .., name] = at.path.components() else { return Ok(None) };
         if *bucket != self.bucket.name || upload.parts.is_none_or(|parts| parts.completing.is_some()) {
             return Ok(None);
@@ -247,7 +247,8 @@ impl Enforcement {
     }
 }
 
-/// A bucket whose rules are in force and whose settings have not changed after `revision`. One in the trash is left as it is.
+/// A bucket whose rules are in force and whose settings have not changed after `revision`. One in the trash is left as
+/// it is.
 pub(crate) fn lifecycle_bucket(store: &dyn ReadStore, id: FileId, revision: u64) -> Result<Option<Entry>, Fault> {
     let is_unchanged = tables::bucket(store, id)?.is_some_and(|row| row.has_lifecycle && row.revision <= revision);
     let Some(entry) = tables::entry(store, id)?.filter(|_| is_unchanged) else { return Ok(None) };

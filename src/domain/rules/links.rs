@@ -1,23 +1,23 @@
 //! Limits what a read-only key may see beyond the current files. A download link is such a key, and anybody may hold
 //! it.
 
-use super::reach::{access_through, locate};
+use super::resolve::{access_through, locate};
 use crate::iam::Action;
-use crate::response::Access;
+use crate::response::AccessLevel;
 use crate::rows::Bucket;
-use crate::stop::{Stop, require, settle};
-use crate::{Fault, FileId, Permission, ReadStore, RejectionKind, Scope, Scoped, UserId, tables};
+use crate::rule_error::{RuleError, require, split_rejection};
+use crate::{AccessScope, Fault, FileId, Permission, ReadStore, RejectionKind, ScopedStore, UserId, tables};
 
 /// Whether the key also works as a download link. Every generated key that is read-only and bound to an entry does.
-fn is_link(store: &dyn ReadStore, scope: &Scope) -> Result<bool, Fault> {
+fn is_link(store: &dyn ReadStore, scope: &AccessScope) -> Result<bool, Fault> {
     if scope.permission != Permission::Read || scope.bound_to.is_none() {
         return Ok(false);
     }
-    Ok(tables::program_key(store, scope.key)?.is_none_or(|row| row.bound_to.is_some() && row.imported_id.is_none()))
+    Ok(tables::access_key(store, scope.key)?.is_none_or(|row| row.bound_to.is_some() && row.imported_id.is_none()))
 }
 
 /// Refuses a link, for settings and unfinished uploads.
-pub(crate) fn check_not_link(store: &dyn ReadStore, scope: Option<&Scope>) -> Result<(), Stop> {
+pub(crate) fn check_not_link(store: &dyn ReadStore, scope: Option<&AccessScope>) -> Result<(), RuleError> {
     let detail = "a share link or a bound read-only key cannot see bucket settings or unfinished uploads: use a login or \
          another key";
     scope.map_or(Ok(()), |scope| require(!is_link(store, scope)?, RejectionKind::Forbidden, detail))
@@ -33,13 +33,13 @@ pub(super) fn is_closed_to_links(action: Action, bucket: Option<&Bucket>) -> boo
     }
 }
 
-/// Whether a request may read old versions in an entry that its key or a `Deny` keeps it from writing: it does not come from a
-/// link, and its user owns the entry or has a write share.
+/// Whether a request may read old versions in an entry that its key or a `Deny` keeps it from writing: it does not come
+/// from a link, and its user owns the entry or has a write share.
 pub(crate) fn key_reads_history(store: &dyn ReadStore, user: UserId, entry: FileId) -> Result<bool, Fault> {
     if store.scope().map_or(Ok(false), |scope| is_link(store, scope))? {
         return Ok(false);
     }
-    let Ok((entry, _, mut way)) = settle(locate(store, entry))? else { return Ok(false) };
-    way.push(entry.file_id);
-    Ok(access_through(&Scoped::whole(store), user, entry.owner, &way)? >= Some(Access::Write))
+    let Ok((entry, _, mut path_ids)) = split_rejection(locate(store, entry))? else { return Ok(false) };
+    path_ids.push(entry.file_id);
+    Ok(access_through(&ScopedStore::unscoped(store), user, entry.owner, &path_ids)? >= Some(AccessLevel::Write))
 }

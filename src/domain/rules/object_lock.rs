@@ -1,32 +1,33 @@
 //! Object lock: whether a version may be destroyed, and how its retain-until date may change.
 //!
 //! [`check_destroy`] guards the two places where a version's content is released: `release_version` and `remove_entry`.
-//! A folder object has no history to keep a locked state in, so [`check_destroy_folder`] refuses to delete or replace it.
+//! A folder object has no history to keep a locked state in, so [`check_destroy_folder`] refuses to delete or replace
+//! it.
 //!
-//! Only a bucket with object lock holds locked versions, and the operations that would hand one to the trash, the reaper or an
-//! expiry timer are refused; `check` verifies this as `object_locks_are_in_their_buckets`. If one gets there all the same, a
-//! timer leaves it alone, and the reaper moves its file to the owner's trash.
+//! Only a bucket with object lock holds locked versions, and the operations that would hand one to the trash, the
+//! reaper or an expiry timer are refused; `check` verifies this as `object_locks_are_in_their_buckets`. If one gets
+//! there all the same, a timer leaves it alone, and the reaper moves its file to the owner's trash.
 
 use super::attributes::MAX_TIME;
-use super::history::History;
-use crate::attributes::{Attributes, RetainUntil};
+use super::history::VersionedBucket;
+use crate::attributes::{RetainUntil, VersionAttributes};
 use crate::rows::{DefaultLock, Entry, FileVersion, FolderMetadata, ObjectLockMode};
-use crate::stop::{Stop, require};
+use crate::rule_error::{RuleError, require};
 use crate::{ClusterTime, RejectionKind, WallTime};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-/// Cluster time and wall time are sampled separately and drift a little. Without this allowance, a client that waits exactly until
-/// the date could still find the version locked.
+/// Cluster time and wall time are sampled separately and drift a little. Without this allowance, a client that waits
+/// exactly until the date could still find the version locked.
 const CLOCK_TOLERANCE_MS: u64 = 1000;
 
 /// Both clocks at one log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Clocks {
+pub(crate) struct ClockReadings {
     pub(crate) now: ClusterTime,
     pub(crate) wall: WallTime,
 }
 
-impl Clocks {
+impl ClockReadings {
     fn has_passed(self, retain: &RetainUntil) -> bool {
         self.wall >= retain.date && self.now >= retain.deadline
     }
@@ -38,7 +39,11 @@ impl Clocks {
 }
 
 /// Decides whether a version may be destroyed. The caller has authorised `bypass_governance`.
-pub(crate) fn check_destroy(version: &FileVersion, clocks: Clocks, bypass_governance: bool) -> Result<(), Stop> {
+pub(crate) fn check_destroy(
+    version: &FileVersion,
+    clocks: ClockReadings,
+    bypass_governance: bool,
+) -> Result<(), RuleError> {
     let Some(attributes) = &version.attributes else { return Ok(()) };
     let detail = "this version is under a legal hold: lift the hold first";
     require(attributes.legal_hold != Some(true), RejectionKind::Forbidden, detail)?;
@@ -46,7 +51,11 @@ pub(crate) fn check_destroy(version: &FileVersion, clocks: Clocks, bypass_govern
 }
 
 /// Decides whether a folder object may be destroyed. Any other entry passes.
-pub(crate) fn check_destroy_folder(entry: &Entry, clocks: Clocks, bypass_governance: bool) -> Result<(), Stop> {
+pub(crate) fn check_destroy_folder(
+    entry: &Entry,
+    clocks: ClockReadings,
+    bypass_governance: bool,
+) -> Result<(), RuleError> {
     let Some(attributes) = entry.folder_attributes() else { return Ok(()) };
     let is_retained =
         attributes.retain_until.is_some_and(|retain| check_release(&retain, clocks, bypass_governance).is_err());
@@ -55,9 +64,10 @@ pub(crate) fn check_destroy_folder(entry: &Entry, clocks: Clocks, bypass_governa
     require(!is_retained && attributes.legal_hold != Some(true), RejectionKind::Forbidden, detail)
 }
 
-/// Completes the object lock of the metadata that replaces that of `entry`. Clients repeat the PUT of a folder freely, so a
-/// locked one accepts the same description again, and keeps or extends its lock. The bucket's default does not apply.
-pub(crate) fn lock_folder(entry: &Entry, next: &mut FolderMetadata, clocks: Clocks) -> Result<(), Stop> {
+/// Completes the object lock of the metadata that replaces that of `entry`. Clients repeat the PUT of a folder freely,
+/// so a locked one accepts the same description again, and keeps or extends its lock. The bucket's default does not
+/// apply.
+pub(crate) fn lock_folder(entry: &Entry, next: &mut FolderMetadata, clocks: ClockReadings) -> Result<(), RuleError> {
     let mut attributes = *next.attributes.clone().unwrap_or_default();
     let mut retained = None;
     if let (Err(refusal), Some(present)) = (check_destroy_folder(entry, clocks, false), entry.folder_attributes()) {
@@ -88,7 +98,7 @@ impl DefaultLock {
 }
 
 /// Whether a retain-until date may be removed or weakened.
-fn check_release(retain: &RetainUntil, clocks: Clocks, bypass_governance: bool) -> Result<(), Stop> {
+fn check_release(retain: &RetainUntil, clocks: ClockReadings, bypass_governance: bool) -> Result<(), RuleError> {
     let (bypassed, detail) = match retain.mode {
         ObjectLockMode::Governance => (
             bypass_governance,
@@ -102,26 +112,29 @@ fn check_release(retain: &RetainUntil, clocks: Clocks, bypass_governance: bool) 
     require(bypassed || clocks.has_passed(retain), RejectionKind::Forbidden, detail)
 }
 
-pub(crate) fn check_lock_enabled(history: Option<&History>) -> Result<(), Stop> {
+pub(crate) fn check_lock_enabled(history: Option<&VersionedBucket>) -> Result<(), RuleError> {
     let detail = "object lock is not enabled for this bucket: enable it first";
     require(history.is_some_and(|history| history.object_lock.is_some()), RejectionKind::InvalidRequest, detail)
 }
 
-/// Refuses a requested retain-until date that is not in the future. An upload is checked when it begins, since the date may pass
-/// before it ends.
-pub(crate) fn check_requested_lock(attributes: Option<&Attributes>, clocks: Clocks) -> Result<(), Stop> {
+/// Refuses a requested retain-until date that is not in the future. An upload is checked when it begins, since the date
+/// may pass before it ends.
+pub(crate) fn check_requested_lock(
+    attributes: Option<&VersionAttributes>,
+    clocks: ClockReadings,
+) -> Result<(), RuleError> {
     attributes.and_then(|attributes| attributes.retain_until).map_or(Ok(()), |retain| check_date(&retain, clocks))
 }
 
-fn check_date(retain: &RetainUntil, clocks: Clocks) -> Result<(), Stop> {
+fn check_date(retain: &RetainUntil, clocks: ClockReadings) -> Result<(), RuleError> {
     require(retain.date > clocks.wall, RejectionKind::InvalidRequest, "the retain-until date must be in the future")
 }
 
 /// The retain-until date of a new version: the requested one, or else the bucket's default.
 pub(crate) fn initial_retain_until(
     requested: Option<RetainUntil>,
-    history: &History,
-    clocks: Clocks,
+    history: &VersionedBucket,
+    clocks: ClockReadings,
 ) -> Option<RetainUntil> {
     if let Some(retain) = requested {
         return Some(clocks.until(retain.mode, retain.date));
@@ -131,14 +144,14 @@ pub(crate) fn initial_retain_until(
     Some(clocks.until(default.mode, date.min(MAX_TIME)))
 }
 
-/// The value to store when `requested` replaces `present`. Any change but an extension in the same mode must be able to release
-/// the present lock.
+/// The value to store when `requested` replaces `present`. Any change but an extension in the same mode must be able to
+/// release the present lock.
 pub(crate) fn changed_retain_until(
     present: Option<RetainUntil>,
     requested: Option<RetainUntil>,
-    clocks: Clocks,
+    clocks: ClockReadings,
     bypass_governance: bool,
-) -> Result<Option<RetainUntil>, Stop> {
+) -> Result<Option<RetainUntil>, RuleError> {
     requested.map_or(Ok(()), |retain| check_date(&retain, clocks))?;
     let next = requested.map(|retain| clocks.until(retain.mode, retain.date));
     match (present, next) {

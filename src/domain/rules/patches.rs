@@ -4,19 +4,19 @@ use sha2::Digest as _;
 
 use super::bulk_access::BulkAccess;
 use super::limits::check_size;
-use super::reach::{Reached, caller, not_found, reach_id};
-use crate::posix::{ChildRef, Edit, MAX_PATCH_BYTES, MAX_PATCH_RANGES};
+use super::resolve::{ResolvedEntry, caller, not_found, resolve_id};
+use crate::posix::{ChildRef, ContentEdit, MAX_PATCH_BYTES, MAX_PATCH_RANGES};
 use crate::record::Record as _;
-use crate::rows::{Draft, Layout, Lease, MAX_LEVEL, MAX_SLICES, Slice, Slices};
-use crate::stop::{Stop, reject, require};
+use crate::rows::{ContentLayout, Draft, Lease, MAX_LEVEL, MAX_SLICES, Slice, SliceNode};
+use crate::rule_error::{RuleError, reject, require};
 use crate::terms::PathRef;
 use crate::{AccessKey, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, path, tables};
 
 /// Checks an edit of a content of `size` bytes, apart from its data, and returns the new size.
-pub(crate) fn check_edit(edit: &Edit, size: u64) -> Result<u64, Stop> {
+pub(crate) fn check_edit(edit: &ContentEdit, size: u64) -> Result<u64, RuleError> {
     let invalid = RejectionKind::InvalidRequest;
-    let few = edit.holes.len() + edit.writes.len() <= MAX_PATCH_RANGES;
-    require(few, invalid, "a patch can have at most 16 ranges: send several patches to a draft")?;
+    let within_limit = edit.holes.len() + edit.writes.len() <= MAX_PATCH_RANGES;
+    require(within_limit, invalid, "a patch can have at most 16 ranges: send several patches to a draft")?;
     require(edit.writes.iter().all(|write| write.length > 0), invalid, "a written range must not be empty")?;
     let written = edit.writes.iter().fold(edit.append, |sum, write| sum.saturating_add(write.length));
     require(written <= MAX_PATCH_BYTES, invalid, "a patch can have at most 64 MiB: send several patches to a draft")?;
@@ -32,11 +32,11 @@ pub(crate) fn check_edit(edit: &Edit, size: u64) -> Result<u64, Stop> {
 
 /// Given `shared` bytes before the offset `end`, returns a lower bound of those that an edit leaves unchanged, and
 /// their new end.
-pub(crate) fn still_shared(edit: &Edit, shared: u64, end: u64) -> (u64, u64) {
-    let kept = end.min(edit.truncate.unwrap_or(end));
+pub(crate) fn still_shared(edit: &ContentEdit, shared: u64, end: u64) -> (u64, u64) {
+    let new_end = end.min(edit.truncate.unwrap_or(end));
     let ranges = edit.holes.iter().chain(&edit.writes);
-    let overwritten = ranges.map(|it| it.range().end.min(kept).saturating_sub(it.offset));
-    (overwritten.fold(shared.saturating_sub(end - kept), u64::saturating_sub), kept)
+    let overwritten = ranges.map(|it| it.range().end.min(new_end).saturating_sub(it.offset));
+    (overwritten.fold(shared.saturating_sub(end - new_end), u64::saturating_sub), new_end)
 }
 
 /// Identifies a list of slices. For an empty list it is the SHA-256 of no bytes.
@@ -50,8 +50,8 @@ pub fn slices_digest(slices: &[Slice]) -> Sha256 {
 }
 
 /// Whether a node is well formed, and its children exist and fit its slices.
-pub(crate) fn is_valid_node(store: &dyn ReadStore, node: &Slices) -> Result<bool, Fault> {
-    let end = |node: &Slices| node.slices.last().map_or(0, Slice::end);
+pub(crate) fn is_valid_node(store: &dyn ReadStore, node: &SliceNode) -> Result<bool, Fault> {
+    let end = |node: &SliceNode| node.slices.last().map_or(0, Slice::end);
     let mut valid = (1..=MAX_LEVEL).contains(&node.level)
         && node.slices.len() <= MAX_SLICES
         && node.slices.is_sorted_by(|one, next| one.end() <= next.offset)
@@ -59,9 +59,9 @@ pub(crate) fn is_valid_node(store: &dyn ReadStore, node: &Slices) -> Result<bool
         && check_size(node.size.max(end(node))).is_ok();
     for slice in node.slices.iter().take(MAX_SLICES) {
         let Some(child) = tables::content(store, slice.content_id)? else { return Ok(false) };
-        valid &= slice.length > 0 && child.part_of.is_none() && tables::is_kept(store, &child)?;
+        valid &= slice.length > 0 && child.part_of.is_none() && tables::is_committed(store, &child)?;
         valid &= match &child.layout {
-            Layout::Slices(lower) => {
+            ContentLayout::Slices(lower) => {
                 let start = lower.slices.first().map(|first| first.offset);
                 let is_inner = lower.size == 0 && lower.level.checked_add(1) == Some(node.level);
                 is_inner && (start, end(lower), 0) == (Some(slice.offset), slice.end(), slice.from)
@@ -76,7 +76,7 @@ pub(crate) fn acting_key(store: &dyn ReadStore) -> Option<AccessKey> {
     store.scope().map(|scope| scope.key)
 }
 
-pub(crate) fn own_draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Draft, Stop> {
+pub(crate) fn own_draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Draft, RuleError> {
     caller(store, user)?;
     let draft = tables::draft(store, user, id)?.filter(|draft| draft.key == acting_key(store));
     draft.ok_or_else(|| reject(RejectionKind::NotFound, "the draft does not exist or has expired: open a new one"))
@@ -84,7 +84,7 @@ pub(crate) fn own_draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<
 
 /// The caller's lease. It is valid until the command that ends it has released its locks, so its holder and the next
 /// one never overlap.
-pub(crate) fn own_lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Lease, Stop> {
+pub(crate) fn own_lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Lease, RuleError> {
     caller(store, user)?;
     let lease = tables::lease(store, user, id)?.filter(|lease| !lease.has_ended && lease.key == acting_key(store));
     let detail = "the lease has ended and its locks were released: open the file and lock it again";
@@ -102,8 +102,8 @@ pub(crate) fn may_keep_locks(
     /// The work of decoding one range.
     const RANGE: usize = 150;
     let Some(entry) = tables::entry(store, file)? else { return Ok(true) };
-    match access.reach(store, user, &entry)? {
-        Some(reached) if reached.may_write() => Ok(true),
+    match access.resolve(store, user, &entry)? {
+        Some(resolved) if resolved.may_write() => Ok(true),
         Some(_) => {
             let locks = tables::range_locks(store, file)?;
             access.allowance.charge(store, locks.len() * RANGE);
@@ -114,8 +114,12 @@ pub(crate) fn may_keep_locks(
 }
 
 /// The directory of a name, and the name's present path.
-pub(crate) fn child_path(store: &dyn ReadStore, user: UserId, child: &ChildRef) -> Result<(Reached, PathRef), Stop> {
-    let parent = reach_id(store, user, child.parent)?;
+pub(crate) fn child_path(
+    store: &dyn ReadStore,
+    user: UserId,
+    child: &ChildRef,
+) -> Result<(ResolvedEntry, PathRef), RuleError> {
+    let parent = resolve_id(store, user, child.parent)?;
     require(parent.entry.is_directory(), RejectionKind::InvalidRequest, "the parent is a file, not a directory")?;
     let components = parent.path.components().iter().chain([&child.name]).cloned().collect();
     let detail =
@@ -127,6 +131,6 @@ pub(crate) fn child_path(store: &dyn ReadStore, user: UserId, child: &ChildRef) 
 }
 
 /// The owner of the root above an entry. During a handover the entry itself still has its old owner.
-pub(crate) fn tree_owner(store: &dyn ReadStore, reached: &Reached) -> Result<UserId, Stop> {
-    reached.above.last().map_or(Ok(reached.entry.owner), |root| Ok(tables::known_entry(store, *root)?.owner))
+pub(crate) fn tree_owner(store: &dyn ReadStore, resolved: &ResolvedEntry) -> Result<UserId, RuleError> {
+    resolved.ancestors.last().map_or(Ok(resolved.entry.owner), |root| Ok(tables::require_entry(store, *root)?.owner))
 }

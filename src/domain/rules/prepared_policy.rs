@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::iam::SearchCache;
-use crate::rows::{BucketPolicy, DocumentKind, Effect, Statement};
+use crate::rows::{BucketPolicy, DocumentKind, PolicyEffect, PolicyStatement};
 use crate::{Fault, FileId, ReadStore, Table, UserId, tables};
 
 /// The `Deny` statements of a policy, and their searches for one user.
@@ -39,12 +39,12 @@ impl PreparedPolicy {
 
     fn decode(store: &dyn ReadStore, bucket: FileId) -> Result<Option<Self>, Fault> {
         let Some(mut policy) = tables::bucket_policy(store, bucket)? else { return Ok(None) };
-        policy.statements.retain(|statement| statement.effect == Effect::Deny);
+        policy.statements.retain(|statement| statement.effect == PolicyEffect::Deny);
         Ok(Some(Self { document: Rc::new(policy), searches: Rc::default() }))
     }
 
     /// The statements of a private copy. Searches identify patterns by address, so the copy starts without any.
-    pub(super) fn statements_mut(&mut self) -> &mut Vec<Statement> {
+    pub(super) fn statements_mut(&mut self) -> &mut Vec<PolicyStatement> {
         self.searches = Rc::default();
         &mut Rc::make_mut(&mut self.document).statements
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::RejectionKind;
-use crate::rows::{Property, PropertySum};
-use crate::stop::{Stop, reject, require};
+use crate::rows::{Property, PropertyTotals};
+use crate::rule_error::{RuleError, reject, require};
 use crate::tables::MAX_PROPERTIES;
 
 /// Maximum total size of one entry's property names and values.
@@ -12,7 +12,7 @@ const MAX_BYTES: usize = 64 * 1024;
 /// Maximum size of a name, including its namespace.
 const MAX_NAME_BYTES: usize = 512;
 
-pub(crate) fn check_property_name(name: &str) -> Result<(), Stop> {
+pub(crate) fn check_property_name(name: &str) -> Result<(), RuleError> {
     let plain = (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.chars().any(char::is_control);
     require(
         plain,
@@ -22,13 +22,13 @@ pub(crate) fn check_property_name(name: &str) -> Result<(), Stop> {
 }
 
 /// Validates a change without reading the existing properties.
-pub(crate) fn check_properties(set: &[Property], remove: &[String]) -> Result<(), Stop> {
+pub(crate) fn check_properties(set: &[Property], remove: &[String]) -> Result<(), RuleError> {
     let invalid = RejectionKind::InvalidRequest;
-    let some = !set.is_empty() || !remove.is_empty();
-    require(some, invalid, "the request changes no property: specify a property to set or remove")?;
-    let few = set.len() <= MAX_PROPERTIES && remove.len() <= MAX_PROPERTIES;
-    require(few, invalid, "too many properties in one request: set or remove at most 64")?;
-    let (mut names, mut sum) = (BTreeSet::new(), PropertySum::default());
+    let has_changes = !set.is_empty() || !remove.is_empty();
+    require(has_changes, invalid, "the request changes no property: specify a property to set or remove")?;
+    let within_limit = set.len() <= MAX_PROPERTIES && remove.len() <= MAX_PROPERTIES;
+    require(within_limit, invalid, "too many properties in one request: set or remove at most 64")?;
+    let (mut names, mut sum) = (BTreeSet::new(), PropertyTotals::default());
     for property in set {
         sum.add(&property.name, &property.value);
     }
@@ -42,7 +42,7 @@ pub(crate) fn check_properties(set: &[Property], remove: &[String]) -> Result<()
 }
 
 /// Checks the number and total size of an entry's properties.
-pub(crate) fn check_property_sum(sum: &PropertySum) -> Result<(), Stop> {
+pub(crate) fn check_property_sum(sum: &PropertyTotals) -> Result<(), RuleError> {
     require(
         sum.names as usize <= MAX_PROPERTIES && sum.bytes as usize <= MAX_BYTES,
         RejectionKind::InvalidRequest,

@@ -1,26 +1,26 @@
 //! Retention of old versions and deleted entries. Each value comes from the nearest directory that sets it, or else
 //! from the policy.
 
-use super::limits::check_kept;
-use super::reach::Reached;
+use super::limits::check_retention_limits;
+use super::resolve::ResolvedEntry;
 use crate::rows::Retention;
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 use crate::tables::{self, MAX_RETENTIONS};
 use crate::terms::{FileRef, Policy};
 use crate::{Fault, FileId, ReadStore, RejectionKind, UserId};
 
 /// Maximum directories with retention settings in one tree.
-const MAX_OF_ONE: usize = 100;
+const MAX_RULES_PER_TREE: usize = 100;
 
 /// The retention values that apply to an entry, or to a directory's children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Retained {
+pub(crate) struct EffectiveRetention {
     pub(crate) versions_keep: u32,
     pub(crate) versions_ms: u64,
     pub(crate) trash_ms: u64,
 }
 
-impl Retained {
+impl EffectiveRetention {
     /// Whether an update retains the previous version.
     pub(crate) fn keeps_versions(&self) -> bool {
         self.versions_keep > 0 && self.versions_ms > 0
@@ -29,11 +29,11 @@ impl Retained {
 
 /// The retention that applies below `directories`, which are given nearest first. The table is held in memory, so this
 /// reads nothing from disk.
-pub(crate) fn retained(
+pub(crate) fn effective_retention(
     store: &dyn ReadStore,
     policy: &Policy,
     directories: impl Iterator<Item = FileId>,
-) -> Result<Retained, Fault> {
+) -> Result<EffectiveRetention, Fault> {
     let mut nearest = Retention::default();
     for id in directories {
         if let Some(row) = tables::retention(store, id)? {
@@ -42,7 +42,7 @@ pub(crate) fn retained(
             nearest.trash_ms = nearest.trash_ms.or(row.trash_ms);
         }
     }
-    Ok(Retained {
+    Ok(EffectiveRetention {
         versions_keep: nearest.versions_keep.unwrap_or(policy.versions_keep),
         versions_ms: nearest.versions_ms.unwrap_or(policy.versions_ms),
         trash_ms: nearest.trash_ms.unwrap_or(policy.trash_ms),
@@ -50,34 +50,38 @@ pub(crate) fn retained(
 }
 
 /// Resolves a directory whose retention the user may set.
-pub(crate) fn retaining(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Reached, Stop> {
-    let reached = super::reach(store, user, file)?;
-    require(reached.is_owner(), RejectionKind::Forbidden, "only the owner can set a retention rule: ask the owner")?;
+pub(crate) fn retention_target(
+    store: &dyn ReadStore,
+    user: UserId,
+    file: &FileRef,
+) -> Result<ResolvedEntry, RuleError> {
+    let resolved = super::resolve(store, user, file)?;
+    require(resolved.is_owner(), RejectionKind::Forbidden, "only the owner can set a retention rule: ask the owner")?;
     require(
-        reached.entry.is_directory(),
+        resolved.entry.is_directory(),
         RejectionKind::InvalidRequest,
         "this is a file: set the retention rule on its directory, where it applies to everything inside",
     )?;
-    Ok(reached)
+    Ok(resolved)
 }
 
 /// Checks that the values are within their limits.
-pub(crate) fn check_retention(row: &Retention) -> Result<(), Stop> {
-    check_kept(row.versions_keep.unwrap_or(0), row.versions_ms.unwrap_or(0), row.trash_ms.unwrap_or(0))
+pub(crate) fn check_retention(row: &Retention) -> Result<(), RuleError> {
+    check_retention_limits(row.versions_keep.unwrap_or(0), row.versions_ms.unwrap_or(0), row.trash_ms.unwrap_or(0))
 }
 
 /// Checks that the owner and the cluster may have one more retention rule.
-pub(crate) fn check_more_retention(store: &dyn ReadStore, owner: UserId) -> Result<(), Stop> {
+pub(crate) fn check_retention_count(store: &dyn ReadStore, owner: UserId) -> Result<(), RuleError> {
     let rows = tables::retentions(store)?;
-    let refused = |detail: String| Err(reject(RejectionKind::QuotaExceeded, detail));
-    if rows.iter().filter(|(_, row)| row.owner == owner).count() >= MAX_OF_ONE {
-        return refused(format!(
-            "this tree already has the maximum of {MAX_OF_ONE} retention rules, including those in the trash: clear \
+    let refuse = |detail: String| Err(reject(RejectionKind::QuotaExceeded, detail));
+    if rows.iter().filter(|(_, row)| row.owner == owner).count() >= MAX_RULES_PER_TREE {
+        return refuse(format!(
+            "this tree already has the maximum of {MAX_RULES_PER_TREE} retention rules, including those in the trash: clear \
              one, or set the rule on a parent directory"
         ));
     }
     if rows.len() >= MAX_RETENTIONS {
-        return refused(format!(
+        return refuse(format!(
             "the cluster already has the maximum of {MAX_RETENTIONS} retention rules: clear one, or set the rule on a \
              parent directory"
         ));

@@ -1,41 +1,45 @@
 //! Validates access keys and sessions, and restricts the commands that a key may send.
 
-use super::reach::{NOT_BY_KEY, caller};
-use crate::rows::{DOOMED, ProgramKey, User};
-use crate::stop::{Stop, reject, require};
-use crate::{AccessKey, ClusterTime, Command, Permission, ReadStore, RejectionKind, Scope, Sha256, UserId, tables};
+use super::resolve::{ACCESS_KEY_NOT_ALLOWED, caller};
+use crate::rows::{AccessKeyRow, REAP_PARENT, User};
+use crate::rule_error::{RuleError, reject, require};
+use crate::{
+    AccessKey, AccessScope, ClusterTime, Command, Permission, ReadStore, RejectionKind, Sha256, UserId, tables,
+};
 
 /// A valid access key and its user.
-pub(crate) fn standing_key(
+pub(crate) fn valid_key(
     store: &dyn ReadStore,
     key: AccessKey,
     now: ClusterTime,
-) -> Result<(ProgramKey, User), Stop> {
-    let row = tables::program_key(store, key)?.filter(|row| row.expires_at.is_none_or(|end| end > now));
-    let gone = || reject(RejectionKind::Unauthenticated, "the access key was revoked or has expired: create a new one");
-    let mut row = row.ok_or_else(gone)?;
-    // A delete marker ends the keys that are bound to an entry, although a later write revives the entry under the same id.
+) -> Result<(AccessKeyRow, User), RuleError> {
+    let row = tables::access_key(store, key)?.filter(|row| row.expires_at.is_none_or(|end| end > now));
+    let revoked =
+        || reject(RejectionKind::Unauthenticated, "the access key was revoked or has expired: create a new one");
+    let mut row = row.ok_or_else(revoked)?;
+    // A delete marker ends the keys that are bound to an entry, although a later write revives the entry under the same
+    // id.
     if let Some(bound) = row.bound_to
         && tables::entry(store, bound)?.is_some_and(|entry| entry.deletions != row.bound_deletions)
     {
-        row.bound_to = Some(DOOMED);
+        row.bound_to = Some(REAP_PARENT);
     }
     let user = caller(store, row.user)?;
     Ok((row, user))
 }
 
 /// Refuses a request whose session has ended.
-pub(crate) fn standing_session(store: &dyn ReadStore, token_hash: &Sha256, now: ClusterTime) -> Result<(), Stop> {
-    let holds = tables::token(store, token_hash)?.is_some_and(|token| token.expires_at > now);
+pub(crate) fn check_session(store: &dyn ReadStore, token_hash: &Sha256, now: ClusterTime) -> Result<(), RuleError> {
+    let is_valid = tables::token(store, token_hash)?.is_some_and(|token| token.expires_at > now);
     let detail = "the session is invalid or has expired: log in again";
-    require(holds, RejectionKind::Unauthenticated, detail)
+    require(is_valid, RejectionKind::Unauthenticated, detail)
 }
 
 /// The scope of the requests made with a key.
-pub(crate) fn scope_of(key: AccessKey, row: &ProgramKey) -> Scope {
+pub(crate) fn scope_of(key: AccessKey, row: &AccessKeyRow) -> AccessScope {
     let upload_only = row.terms.as_ref().is_some_and(|terms| terms.uploads.is_some());
-    let ProgramKey { user, bound_to, permission, manage, .. } = *row;
-    Scope { key, user, bound_to, permission, upload_only, manage, author: user, authorized_in: None }
+    let AccessKeyRow { user, bound_to, permission, manage, .. } = *row;
+    AccessScope { key, user, bound_to, permission, upload_only, manage, author: user, authorized_in: None }
 }
 
 /// The actual author of a change that runs as `user`. User 0 stands for an anonymous client.
@@ -44,8 +48,8 @@ pub(crate) fn author(store: &dyn ReadStore, user: UserId) -> UserId {
 }
 
 /// Refuses a command that is closed to all access keys, or to this one.
-pub(crate) fn check_by_key(command: &Command, scope: &Scope) -> Result<(), Stop> {
-    require(command.is_for_programs(), RejectionKind::Forbidden, NOT_BY_KEY)?;
+pub(crate) fn check_key_allows(command: &Command, scope: &AccessScope) -> Result<(), RuleError> {
+    require(command.is_for_programs(), RejectionKind::Forbidden, ACCESS_KEY_NOT_ALLOWED)?;
     let is_allowed = !scope.upload_only || super::upload_link::only_adds_a_file(command);
     require(is_allowed, RejectionKind::Forbidden, "an upload link can only add new files")?;
     let detail = "this access key is read-only: create a key with write permission";

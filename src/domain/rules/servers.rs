@@ -2,20 +2,20 @@
 
 use crate::RejectionKind;
 use crate::rows::{Server, ServerState};
-use crate::stop::{Stop, reject, require};
+use crate::rule_error::{RuleError, reject, require};
 
 /// Refuses unless the server is down or draining, and has no recorded copies.
-pub(crate) fn check_removable(server: &Server) -> Result<(), Stop> {
+pub(crate) fn check_removable(server: &Server) -> Result<(), RuleError> {
     require(
         server.state != ServerState::Up,
         RejectionKind::InvalidRequest,
         "the file server is in use: drain it first, and remove it when it is empty",
     )?;
-    let (id, named) = (server.server_id, server.named());
-    if named > 0 {
+    let (id, copies) = (server.server_id, server.named());
+    if copies > 0 {
         return Err(reject(
             RejectionKind::NotEmpty,
-            format!("file server {id} still holds {named} copies: wait until they have been moved"),
+            format!("file server {id} still holds {copies} copies: wait until they have been moved"),
         ));
     }
     if !server.is_empty() {

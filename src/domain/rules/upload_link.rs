@@ -1,29 +1,29 @@
 //! Upload links: keys whose holders add files to one directory and learn nothing about its contents.
 //!
-//! The name of a file is chosen when the file is committed. Concurrent uploads of one name therefore all succeed, and no
-//! rejection reveals that a name is in use.
+//! The name of a file is chosen when the file is committed. Concurrent uploads of one name therefore all succeed, and
+//! no rejection reveals that a name is in use.
 
-use super::denial::{Denials, refuse_if};
-use super::reach::{access_through, not_found, reach_id};
-use super::spot::Spot;
+use super::denial::{PolicyDenials, refuse_if};
+use super::resolve::{access_through, not_found, resolve_id};
+use super::vacant_path::VacantPath;
 use crate::iam::Action;
 use crate::path::{MAX_COMPONENT_BYTES, MAX_COMPONENTS, MAX_PATH_BYTES};
-use crate::response::Access;
+use crate::response::AccessLevel;
 use crate::rows::UploadTerms;
-use crate::stop::{Stop, reject, require};
-use crate::tables::{self, Counter};
-use crate::terms::{PathRef, Purpose};
-use crate::{Command, FilePath, ReadStore, RejectionKind, Scope};
+use crate::rule_error::{RuleError, reject, require};
+use crate::tables::{self, IdCounter};
+use crate::terms::{PathRef, UploadPurpose};
+use crate::{AccessScope, Command, FilePath, ReadStore, RejectionKind};
 
 /// Numbers that are tried for a name in use: this many from 2 on, then as many from the next file id on.
-const NUMBERS: u64 = 32;
+const NAME_ATTEMPTS: u64 = 32;
 /// A longer ending is treated as a part of the name and not as its extension.
 const MAX_EXTENSION_BYTES: usize = 16;
 
 /// Whether a command is a step of storing a new file.
 pub(super) const fn only_adds_a_file(command: &Command) -> bool {
-    const fn is_new(purpose: &Purpose) -> bool {
-        matches!(purpose, Purpose::Write { replace: None, locked: None, .. })
+    const fn is_new(purpose: &UploadPurpose) -> bool {
+        matches!(purpose, UploadPurpose::Write { replace: None, locked: None, .. })
     }
     match command {
         Command::Write(write) => write.replace.is_none() && write.locked.is_none(),
@@ -35,9 +35,9 @@ pub(super) const fn only_adds_a_file(command: &Command) -> bool {
 }
 
 /// The limits of the request's upload link, if they allow one more file of `size` bytes. `None` for any other request.
-pub(crate) fn upload_link_room(store: &dyn ReadStore, size: u64) -> Result<Option<UploadTerms>, Stop> {
+pub(crate) fn check_upload_link(store: &dyn ReadStore, size: u64) -> Result<Option<UploadTerms>, RuleError> {
     let Some(scope) = store.scope().filter(|scope| scope.upload_only) else { return Ok(None) };
-    let limits = tables::program_key(store, scope.key)?.and_then(|row| row.terms?.uploads).ok_or_else(not_found)?;
+    let limits = tables::access_key(store, scope.key)?.and_then(|row| row.terms?.uploads).ok_or_else(not_found)?;
     match limits.refusal(size) {
         Some(detail) => Err(reject(RejectionKind::QuotaExceeded, detail)),
         None => Ok(Some(limits)),
@@ -45,16 +45,16 @@ pub(crate) fn upload_link_room(store: &dyn ReadStore, size: u64) -> Result<Optio
 }
 
 /// A free name in the link's directory, wherever that is by now. Only the last component of `at` is used.
-pub(super) fn free_spot(store: &dyn ReadStore, scope: &Scope, at: &PathRef) -> Result<Spot, Stop> {
+pub(super) fn free_path(store: &dyn ReadStore, scope: &AccessScope, at: &PathRef) -> Result<VacantPath, RuleError> {
     let (_, wanted) = at.path.split_last().ok_or_else(|| reject(RejectionKind::InvalidPath, "the file has no name"))?;
-    let folder = reach_id(store, scope.user, scope.bound_to.ok_or_else(not_found)?)?;
-    let denials = folder.denials(store, scope.user)?.filter(|it| it.has_third_schema).map(Denials::creating);
+    let folder = resolve_id(store, scope.user, scope.bound_to.ok_or_else(not_found)?)?;
+    let denials = folder.denials(store, scope.user)?.filter(|it| it.has_third_schema).map(PolicyDenials::creating);
     // The policy decides by the key of the file, not by that of its directory.
     let access = match denials {
         Some(_) => access_through(store, scope.user, folder.entry.owner, &Vec::from_iter(folder.directories()))?,
         None => Some(folder.access),
     };
-    if !folder.entry.is_directory() || access < Some(Access::Write) {
+    if !folder.entry.is_directory() || access < Some(AccessLevel::Write) {
         return Err(not_found());
     }
     // Checked for the longest name, so that the result does not depend on whether a number is added.
@@ -70,8 +70,8 @@ pub(super) fn free_spot(store: &dyn ReadStore, scope: &Scope, at: &PathRef) -> R
     };
     check_name(wanted)?;
 
-    let next_id = Counter::File.peek(store)?;
-    let numbers = (2..2 + NUMBERS).chain(next_id..next_id.saturating_add(NUMBERS));
+    let next_id = IdCounter::File.peek(store)?;
+    let numbers = (2..2 + NAME_ATTEMPTS).chain(next_id..next_id.saturating_add(NAME_ATTEMPTS));
     for name in std::iter::once(wanted.to_owned()).chain(numbers.map(|number| numbered(wanted, number))) {
         if tables::child(store, folder.entry.file_id, &name)?.is_some() {
             continue;
@@ -79,8 +79,14 @@ pub(super) fn free_spot(store: &dyn ReadStore, scope: &Scope, at: &PathRef) -> R
         check_name(&name)?;
         components.push(name);
         let path = FilePath::from_components(components).ok_or_else(|| reject(RejectionKind::InvalidPath, too_deep))?;
-        let above = folder.above.iter().rev().copied().chain([folder.entry.file_id]).collect();
-        return Ok(Spot { owner: folder.entry.owner, path, access: folder.access, nearest: folder.entry, above });
+        let ancestors = folder.ancestors.iter().rev().copied().chain([folder.entry.file_id]).collect();
+        return Ok(VacantPath {
+            owner: folder.entry.owner,
+            path,
+            access: folder.access,
+            nearest: folder.entry,
+            ancestors,
+        });
     }
     Err(reject(RejectionKind::TooManyRequests, "the file could not be stored: try again under another name"))
 }

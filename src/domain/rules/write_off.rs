@@ -1,17 +1,17 @@
 //! When an unreadable extent may be written off.
 
 use crate::rows::{Extent, ServerState};
-use crate::stop::{Stop, reject};
+use crate::rule_error::{RuleError, reject};
 use crate::{ClusterTime, ReadStore, RejectionKind, tables};
 
-/// Refuses while a copy of an unreadable extent may soon count again: it is being verified, or its server is restarting.
-/// A server that went down unannounced is assumed to be restarting for `grace_ms`.
+/// Refuses while a copy of an unreadable extent may soon count again: it is being verified, or its server is
+/// restarting. A server that went down unannounced is assumed to be restarting for `grace_ms`.
 pub(crate) fn check_write_off(
     store: &dyn ReadStore,
     extent: &Extent,
     now: ClusterTime,
     grace_ms: u64,
-) -> Result<(), Stop> {
+) -> Result<(), RuleError> {
     for replica in extent.replicas.iter().filter(|replica| !replica.damaged) {
         let id = replica.server_id;
         let Some(server) = tables::server(store, id)? else { continue };

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::rows::Salvage;
 use crate::record::Record;
-use crate::rows::{Entry, Group, Invite, NO_PARENT, NO_PASSWORD, Number, ProgramKey, Removal, Token, User};
+use crate::rows::{
+    AccessKeyRow, AccountRemoval, Entry, Group, Invite, NO_PARENT, NO_PASSWORD, NumberRow, SessionRow, User,
+};
 use crate::tables::{self, keys};
 use crate::{Fault, FileId, GroupId, Table, UserId};
 
@@ -12,7 +14,7 @@ use crate::{Fault, FileId, GroupId, Table, UserId};
 pub(super) fn recreate_users(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     let mut names = BTreeMap::new();
     salvage.each(Table::Usernames, |salvage, key, value| {
-        let id = UserId(Number::from_bytes(value)?.0);
+        let id = UserId(NumberRow::from_bytes(value)?.0);
         if tables::user(salvage.store, id)?.is_none() {
             names.insert(id, String::from_utf8_lossy(key).into_owned());
         }
@@ -46,7 +48,7 @@ pub(super) fn recreate_users(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     })?;
     salvage.each(Table::Removals, |salvage, key, value| {
         let id = UserId(keys::read_u64(key, Table::Removals)?);
-        recreate(salvage, id, Removal::from_bytes(value)?.root)?;
+        recreate(salvage, id, AccountRemoval::from_bytes(value)?.root)?;
         let user = tables::user(salvage.store, id)?;
         user.map_or(Ok(()), |user| tables::put_user(salvage.store, &User { disabled: true, ..user }))
     })?;
@@ -65,20 +67,21 @@ pub(super) fn report_lost_access(salvage: &mut Salvage<'_>) -> Result<(), Fault>
     })?;
     salvage.each(Table::AccessKeysByUser, |salvage, key, _| {
         let (user, key) = keys::read_access_key_by_user(key)?;
-        if tables::program_key(salvage.store, key)?.is_none() {
+        if tables::access_key(salvage.store, key)?.is_none() {
             salvage.report(format!("access key or link {key} of {}: it is lost", salvage.username(user)?));
         }
         Ok(())
     })?;
     salvage.each(Table::GroupNames, |salvage, key, value| {
-        if tables::group(salvage.store, GroupId(Number::from_bytes(value)?.0))?.is_none() {
+        if tables::group(salvage.store, GroupId(NumberRow::from_bytes(value)?.0))?.is_none() {
             salvage.report(format!("group {}: it is lost, with its shares", String::from_utf8_lossy(key)));
         }
         Ok(())
     })
 }
 
-/// An outdated row can hold an identity that has moved to another account. Either may be the outdated one, so both lose it.
+/// An outdated row can hold an identity that has moved to another account. Either may be the outdated one, so both lose
+/// it.
 fn unlink_shared_identities(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     let mut holders: BTreeMap<_, Vec<User>> = BTreeMap::new();
     salvage.each(Table::Users, |_, _, value| {
@@ -116,7 +119,7 @@ pub(super) fn reconcile(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
         tables::put_user(salvage.store, &user)
     })?;
     salvage.each(Table::Tokens, |salvage, key, value| {
-        let (hash, token) = (keys::read_digest(key, Table::Tokens)?, Token::from_bytes(value)?);
+        let (hash, token) = (keys::read_digest(key, Table::Tokens)?, SessionRow::from_bytes(value)?);
         let write = if exists(salvage, token.user)? { tables::put_token } else { tables::delete_token };
         write(salvage.store, &hash, &token)
     })?;
@@ -126,8 +129,8 @@ pub(super) fn reconcile(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
         write(salvage.store, &hash, &invite)
     })?;
     salvage.each(Table::AccessKeys, |salvage, key, value| {
-        let (key, row) = (keys::read_access_key(key, Table::AccessKeys)?, ProgramKey::from_bytes(value)?);
-        let write = if exists(salvage, row.user)? { tables::put_program_key } else { tables::delete_program_key };
+        let (key, row) = (keys::read_access_key(key, Table::AccessKeys)?, AccessKeyRow::from_bytes(value)?);
+        let write = if exists(salvage, row.user)? { tables::put_access_key } else { tables::delete_access_key };
         write(salvage.store, key, &row)
     })?;
     salvage.each(Table::Groups, |salvage, key, value| {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::rows::Salvage;
 use crate::record::Record;
 use crate::rows::{
-    Content, ContentState, Dead, EntryKind, Extent, File, FileVersion, Garbage, Layout, Part, Piece, Placement, Repair,
-    RepairReason, Server, ServerState, Tally, User,
+    Content, ContentLayout, ContentState, DeadContent, EntryKind, Extent, File, FileVersion, GarbageRow, Part, Piece,
+    Placement, QueuedRepair, RepairReason, ReplicaTally, Server, ServerState, User,
 };
-use crate::tables::{self, Counter, Ending, keys};
+use crate::tables::{self, ExpiryTarget, IdCounter, keys};
 use crate::{ContentId, ExtentAt, Fault, ReadStore, ServerId, ServerUuid, Table, Version, rules};
 
 /// How long the record of an erased copy is kept if its expiry is rebuilt: longer than any write can be in flight.
@@ -29,18 +29,18 @@ pub(super) fn remove_incomplete(salvage: &mut Salvage<'_>) -> Result<(), Fault> 
     while salvage.retain(Table::Contents, keep)? > 0 {}
     salvage.retain(Table::Extents, |salvage, key, _| {
         let content = tables::content(salvage.store, keys::read_extent(key, Table::Extents)?.content_id)?;
-        Ok(content.is_some_and(|content| matches!(content.layout, Layout::Many(_))))
+        Ok(content.is_some_and(|content| matches!(content.layout, ContentLayout::Many(_))))
     })?;
     Ok(())
 }
 
 fn is_complete(store: &dyn ReadStore, id: ContentId, content: &Content) -> Result<bool, Fault> {
     let rows = match &content.layout {
-        Layout::One(_) => return Ok(true),
-        Layout::Slices(node) => return rules::is_valid_node(store, node),
+        ContentLayout::One(_) => return Ok(true),
+        ContentLayout::Slices(node) => return rules::is_valid_node(store, node),
         _ if content.is_dead() => return Ok(true),
-        Layout::Many(run) => run.extents,
-        Layout::Pieces(pieces) => pieces.pieces,
+        ContentLayout::Many(totals) => totals.extents,
+        ContentLayout::Pieces(pieces) => pieces.pieces,
     };
     let mut offset = 0;
     for _ in 0..rows {
@@ -71,7 +71,7 @@ pub(super) fn count_reference(
 }
 
 fn count_slices(salvage: &mut Salvage<'_>, content: &Content, change: i64) -> Result<(), Fault> {
-    let Layout::Slices(node) = &content.layout else { return Ok(()) };
+    let ContentLayout::Slices(node) = &content.layout else { return Ok(()) };
     node.slices.iter().try_for_each(|slice| count_reference(salvage, (slice.content_id, change), |_| true).map(drop))
 }
 
@@ -79,22 +79,22 @@ fn count_slices(salvage: &mut Salvage<'_>, content: &Content, change: i64) -> Re
 pub(super) fn name_or_remove(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     for table in [Table::Pieces, Table::Parts] {
         salvage.retain(table, |salvage, key, value| {
-            let (whole, part) = match table {
+            let (multipart, part) = match table {
                 Table::Pieces => (keys::read_extent(key, table)?.content_id, Piece::from_bytes(value)?.content_id),
                 _ => (keys::read_part(key)?.0, Part::from_bytes(value)?.content_id),
             };
             let is_used =
-                tables::content(salvage.store, whole)?.is_some_and(|it| table == Table::Pieces || it.is_dead());
+                tables::content(salvage.store, multipart)?.is_some_and(|it| table == Table::Pieces || it.is_dead());
             Ok(is_used && count_reference(salvage, (part, 1), |part| part.refs == 0)?)
         })?;
     }
     salvage.each(Table::Contents, |salvage, _, value| count_slices(salvage, &Content::from_bytes(value)?, 1))?;
     // Data whose owner is unknown goes to the first admin, or else to the first user.
-    let mut keeper: Option<User> = None;
+    let mut fallback_owner: Option<User> = None;
     salvage.each(Table::Users, |_, _, value| {
         let user = User::from_bytes(value)?;
-        if keeper.as_ref().is_none_or(|keeper| user.admin && !keeper.admin) {
-            keeper = Some(user);
+        if fallback_owner.as_ref().is_none_or(|fallback_owner| user.admin && !fallback_owner.admin) {
+            fallback_owner = Some(user);
         }
         Ok(())
     })?;
@@ -105,7 +105,7 @@ pub(super) fn name_or_remove(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
         }
         let (owner, path) = salvage.locate(content.made_for)?;
         let is_inner_node = content.is_patched() && content.size() == 0;
-        let Some(owner) = owner.or(keeper.as_ref().map(|user| user.user_id)).filter(|_| !is_inner_node) else {
+        let Some(owner) = owner.or(fallback_owner.as_ref().map(|user| user.user_id)).filter(|_| !is_inner_node) else {
             return count_slices(salvage, &content, -1).map(|()| false);
         };
         let version = FileVersion {
@@ -136,39 +136,39 @@ pub(super) fn index(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
             tables::delete_server(salvage.store, server.server_id)?;
             continue;
         }
-        server.set_tally(Tally::default());
+        server.set_tally(ReplicaTally::default());
         server.recount = None;
-        server.doubt.iter_mut().for_each(|doubt| doubt.tally = None);
+        server.doubt.iter_mut().for_each(|unconfirmed| unconfirmed.tally = None);
         servers.insert(server.server_id, server);
     }
     salvage.each(Table::Contents, |salvage, key, value| {
         let (id, content) = (keys::read_content(key)?, Content::from_bytes(value)?);
         match &content.layout {
-            Layout::One(extent) => place(salvage, &mut servers, id.start(), extent),
-            _ if content.is_dead() => tables::put_dead(salvage.store, now, id, &Dead { since: now, from: 0 }),
+            ContentLayout::One(extent) => index_extent(salvage, &mut servers, id.start(), extent),
+            _ if content.is_dead() => tables::put_dead(salvage.store, now, id, &DeadContent { since: now, from: 0 }),
             _ => Ok(()),
         }
     })?;
     salvage.each(Table::Extents, |salvage, key, value| {
-        place(salvage, &mut servers, keys::read_extent(key, Table::Extents)?, &Extent::from_bytes(value)?)
+        index_extent(salvage, &mut servers, keys::read_extent(key, Table::Extents)?, &Extent::from_bytes(value)?)
     })?;
     servers.values().try_for_each(|server| tables::put_server(salvage.store, server))?;
     let up = servers.values().filter(|server| server.state == ServerState::Up);
     tables::put_ring(salvage.store, up.map(|server| server.server_id).collect())?;
     tables::put_eligible(salvage.store, servers.values().filter(|server| server.is_eligible()).count() as u64)?;
-    let next = Counter::Server.peek(salvage.store)?.max(servers.keys().next_back().map_or(0, |id| id.0 + 1));
-    Counter::Server.set(salvage.store, next)?;
+    let next = IdCounter::Server.peek(salvage.store)?.max(servers.keys().next_back().map_or(0, |id| id.0 + 1));
+    IdCounter::Server.set(salvage.store, next)?;
     salvage.each(Table::Garbage, |salvage, key, value| {
-        let ((server, blob, copy), mut row) = (keys::read_garbage(key)?, Garbage::from_bytes(value)?);
+        let ((server, blob, copy), mut row) = (keys::read_garbage(key)?, GarbageRow::from_bytes(value)?);
         (row.since, row.deleted_at) = (row.since.min(now), row.deleted_at.map(|at| at.min(now)));
         if row.deleted_at.is_some() {
-            tables::put_expiry(salvage.store, now.plus_ms(ERASED_COPY_MS), &Ending::Garbage(server, blob, copy))?;
+            tables::put_expiry(salvage.store, now.plus_ms(ERASED_COPY_MS), &ExpiryTarget::Garbage(server, blob, copy))?;
         }
         tables::put_garbage(salvage.store, server, blob, copy, &row)
     })
 }
 
-fn place(
+fn index_extent(
     salvage: &mut Salvage<'_>,
     servers: &mut BTreeMap<ServerId, Server>,
     at: ExtentAt,
@@ -182,7 +182,7 @@ fn place(
             salvage.store,
             copies,
             at,
-            &Repair { reason: RepairReason::ShortWrite, since: salvage.now },
+            &QueuedRepair { reason: RepairReason::ShortWrite, since: salvage.now },
         )?;
     }
     for (position, replica) in extent.replicas.iter().enumerate() {

@@ -3,7 +3,7 @@
 use super::contents::count_reference;
 use super::rows::Salvage;
 use crate::record::Record;
-use crate::rows::{Content, Entry, EntryKind, File, FileVersion, OldVersion, PropertySum, Usage};
+use crate::rows::{Content, Entry, EntryKind, File, FileVersion, OldVersion, PropertyTotals, Usage};
 use crate::tables::{self, keys};
 use crate::{Fault, FileId, Table, UserId, Version};
 
@@ -27,9 +27,9 @@ pub(super) fn reconcile(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
             }
             entry.deleted = file.current.marker;
         }
-        let mut sum = PropertySum::default();
+        let mut sum = PropertyTotals::default();
         tables::properties(salvage.store, id)?.iter().for_each(|property| sum.add(&property.name, &property.value));
-        if std::mem::replace(&mut entry.properties, sum.kept()).is_some_and(|recorded| recorded != sum) {
+        if std::mem::replace(&mut entry.properties, sum.stored()).is_some_and(|recorded| recorded != sum) {
             salvage.report_at(id, "some of its properties are lost")?;
         }
         tables::put_entry(salvage.store, &entry).map(|()| true)

@@ -1,7 +1,8 @@
 //! Makes a state consistent again after some of its rows were lost, or replaced by older versions of themselves.
 //!
-//! It runs offline, as the last resort of a recovery. Derived rows are rebuilt, rows that depend on a lost one are removed,
-//! and data without a name moves to a `lost+found-ID` folder. Locks and unfinished uploads end. Start with [`reconcile`].
+//! It runs offline, as the last resort of a recovery. Derived rows are rebuilt, rows that depend on a lost one are
+//! removed, and data without a name moves to a `lost+found-ID` folder. Locks and unfinished uploads end. Start with
+//! [`reconcile`].
 
 mod accounts;
 mod contents;
@@ -15,8 +16,8 @@ use std::collections::BTreeSet;
 use self::rows::Salvage;
 use crate::record::Record;
 use crate::restored::GAP;
-use crate::rows::{AuditRow, ClusterInfo, Done, MemberKey};
-use crate::tables::{self, Class, Counter, Ending, keys};
+use crate::rows::{AuditRow, ClusterInfo, IdempotencyRecord, MemberKey};
+use crate::tables::{self, ExpiryClass, ExpiryTarget, IdCounter, keys};
 use crate::{Fault, Schema, Store, Table, UserId, WallTime};
 
 /// How a salvage treats a table.
@@ -105,7 +106,7 @@ fn advance_clock(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
 /// Moves the counters beyond every id in use, and beyond those that lost rows may have had.
 fn advance_counters(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     for (counter, table) in
-        [(Counter::File, Table::Entries), (Counter::User, Table::Users), (Counter::User, Table::Groups)]
+        [(IdCounter::File, Table::Entries), (IdCounter::User, Table::Users), (IdCounter::User, Table::Groups)]
     {
         let mut next = counter.peek(salvage.store)?;
         salvage.each(table, |_, key, _| keys::read_u64(key, table).map(|id| next = next.max(id)))?;
@@ -121,13 +122,21 @@ fn clear_derived(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
             salvage.report(format!("{} that were open and have ended: {removed}", table.name()));
         }
     }
-    for mark in Class::ALL.map(Class::mark).into_iter().chain([keys::meta::REAPED_THROUGH, keys::meta::DEAD_FROM]) {
+    for mark in ExpiryClass::ALL
+        .map(ExpiryClass::cursor_key)
+        .into_iter()
+        .chain([keys::meta::REAPED_THROUGH, keys::meta::DEAD_FROM])
+    {
         salvage.store.delete(Table::Meta, mark)?;
     }
     // Every other expiry is written again with its row.
-    salvage.retain(Table::Expiries, |_, key, _| Ok(matches!(keys::read_expiry(key)?.1, Ending::Retry(..))))?;
+    salvage.retain(Table::Expiries, |_, key, _| Ok(matches!(keys::read_expiry(key)?.1, ExpiryTarget::Retry(..))))?;
     salvage.each(Table::Operations, |salvage, key, value| {
         let (user, id) = keys::read_name(key)?;
-        tables::put_expiry(salvage.store, Done::from_bytes(value)?.expires_at, &Ending::Operation(UserId(user.0), id))
+        tables::put_expiry(
+            salvage.store,
+            IdempotencyRecord::from_bytes(value)?.expires_at,
+            &ExpiryTarget::Operation(UserId(user.0), id),
+        )
     })
 }

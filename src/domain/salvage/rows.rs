@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::path::MAX_COMPONENTS;
-use crate::rows::{BIN, DOOMED, Entry, EntryKind, NO_PARENT, Span};
-use crate::tables::{self, Counter, keys};
+use crate::rows::{Entry, EntryKind, NO_PARENT, REAP_PARENT, SubtreeSpan, TRASH_PARENT};
+use crate::tables::{self, IdCounter, keys};
 use crate::{ClusterTime, Fault, FileId, Store, Table, UserId, WallTime};
 
 /// Rows that are read at once.
@@ -95,7 +95,7 @@ impl<'a> Salvage<'a> {
             owner = owner.or(entry.as_ref().map(|entry| entry.owner));
             match entry.map(|entry| (entry.parent, entry.name)).or_else(|| self.lost_names.get(&id).cloned()) {
                 Some((NO_PARENT, _)) => return Ok((owner, if path.is_empty() { "/".to_owned() } else { path })),
-                Some((BIN | DOOMED, _)) => return Ok((owner, format!("(deleted entry {id}){path}"))),
+                Some((TRASH_PARENT | REAP_PARENT, _)) => return Ok((owner, format!("(deleted entry {id}){path}"))),
                 Some((parent, name)) if parent != id => (id, path) = (parent, format!("/{name}{path}")),
                 _ => break,
             }
@@ -104,8 +104,8 @@ impl<'a> Salvage<'a> {
     }
 
     pub(super) fn new_id(&mut self) -> Result<FileId, Fault> {
-        let id = Counter::File.peek(self.store)?;
-        Counter::File.set(self.store, id.saturating_add(1)).map(|()| FileId(id))
+        let id = IdCounter::File.peek(self.store)?;
+        IdCounter::File.set(self.store, id.saturating_add(1)).map(|()| FileId(id))
     }
 
     pub(super) fn directory(&self, file_id: FileId, (parent, name): (FileId, String), owner: UserId) -> Entry {
@@ -116,7 +116,7 @@ impl<'a> Salvage<'a> {
             owner,
             created_at: self.wall,
             modified_at: self.wall,
-            kind: EntryKind::Directory(Span::default()),
+            kind: EntryKind::Directory(SubtreeSpan::default()),
             properties: None,
             implicit: false,
             stays: false,
@@ -136,7 +136,7 @@ impl<'a> Salvage<'a> {
     /// Writes `entry` into its owner's `lost+found` folder, without linking it. An entry of a removed user is deleted.
     pub(super) fn move_to_lost_and_found(&mut self, entry: &mut Entry) -> Result<(), Fault> {
         let Some(user) = tables::user(self.store, self.payer(entry.owner)?)? else {
-            (entry.parent, entry.name) = (DOOMED, keys::doomed_name(entry.file_id));
+            (entry.parent, entry.name) = (REAP_PARENT, keys::reap_name(entry.file_id));
             return tables::put_entry(self.store, entry);
         };
         entry.parent = match self.lost_and_found.get(&user.user_id) {

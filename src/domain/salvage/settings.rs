@@ -1,18 +1,18 @@
 //! Reconciles the policy, retention rules, buckets, feeds and the audit log.
 
 use super::rows::Salvage;
-use crate::attributes::Attributes;
+use crate::attributes::VersionAttributes;
 use crate::record::Record;
 use crate::rows::{
     AuditRow, AuditState, Bucket, BucketDocument, DocumentKind, Entry, Feed, FileVersion, NO_PARENT, Notifications,
     ObjectLockSettings, OldVersion, PublishedName, Retention, Versioning,
 };
-use crate::tables::{self, Ending, MAX_BUCKETS, keys};
+use crate::tables::{self, ExpiryTarget, MAX_BUCKETS, keys};
 use crate::terms::Policy;
 use crate::{Fault, FileId, Table, UserId, audit, rules};
 
 pub(super) fn reconcile(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
-    if tables::known_policy(salvage.store)?.is_none() {
+    if tables::stored_policy(salvage.store)?.is_none() {
         salvage.report("the cluster's policy is lost, and the defaults apply: see `ringmaster policy`".to_owned());
         tables::put_policy(salvage.store, &Policy::default())?;
     }
@@ -88,7 +88,7 @@ fn buckets(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
 /// Turns versioning and object lock on for the top-level folder of an entry that needs them.
 fn protect_history(salvage: &mut Salvage<'_>, entry: &Entry, version: Option<&FileVersion>) -> Result<(), Fault> {
     let attributes = version.map_or(entry.folder_attributes(), |version| version.attributes.as_deref());
-    let is_locked = attributes.is_some_and(Attributes::has_object_lock);
+    let is_locked = attributes.is_some_and(VersionAttributes::has_object_lock);
     if !is_locked && !entry.deleted {
         return Ok(());
     }
@@ -120,7 +120,7 @@ fn feeds(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
             (feed.first, feed.bytes) = (feed.first - 1, feed.bytes + event.len() as u64);
         }
         tables::put_feed(salvage.store, owner, &feed)?;
-        tables::put_expiry(salvage.store, feed.expires_at, &Ending::Feed(owner))?;
+        tables::put_expiry(salvage.store, feed.expires_at, &ExpiryTarget::Feed(owner))?;
         tables::add_to_feeds(salvage.store, 1)
     })?;
     salvage.retain(Table::Events, |salvage, key, _| {

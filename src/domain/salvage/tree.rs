@@ -3,19 +3,19 @@
 use super::rows::Salvage;
 use crate::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
 use crate::record::Record;
-use crate::rows::{BIN, DOOMED, Entry, EntryKind, NO_PARENT, Number, Span, Trashed, User};
+use crate::rows::{Entry, EntryKind, NO_PARENT, NumberRow, REAP_PARENT, SubtreeSpan, TRASH_PARENT, TrashedEntry, User};
 use crate::tables::{self, keys};
 use crate::{Fault, FileId, ReadStore, Table, UserId, rules};
 
 const fn is_entry(id: FileId) -> bool {
-    !matches!(id, NO_PARENT | DOOMED | BIN)
+    !matches!(id, NO_PARENT | REAP_PARENT | TRASH_PARENT)
 }
 
 /// Gives every user a root and every entry a parent, and reports the other entries that only their names remember.
 pub(super) fn recreate_directories(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         salvage.each(table, |salvage, key, value| {
-            let ((parent, name), id) = (keys::read_name(key)?, FileId(Number::from_bytes(value)?.0));
+            let ((parent, name), id) = (keys::read_name(key)?, FileId(NumberRow::from_bytes(value)?.0));
             if tables::entry(salvage.store, id)?.is_none() {
                 salvage.lost_names.insert(id, (parent, name.trim_end_matches(['/', '\0']).to_owned()));
             }
@@ -48,8 +48,8 @@ fn recreate(salvage: &mut Salvage<'_>, mut id: FileId, owner: UserId) -> Result<
     while is_entry(id) && tables::entry(salvage.store, id)?.is_none() {
         // A directory that is its own parent moves to `lost+found` when it is linked.
         let nameless = if tables::user(salvage.store, owner)?.is_some() { (id, "folder") } else { (NO_PARENT, "") };
-        let place = salvage.lost_names.remove(&id).unwrap_or_else(|| (nameless.0, nameless.1.to_owned()));
-        let directory = salvage.directory(id, place, owner);
+        let location = salvage.lost_names.remove(&id).unwrap_or_else(|| (nameless.0, nameless.1.to_owned()));
+        let directory = salvage.directory(id, location, owner);
         tables::put_entry(salvage.store, &directory)?;
         salvage.report_at(id, "the folder was recreated without its attributes")?;
         id = directory.parent;
@@ -70,11 +70,11 @@ pub(super) fn link_all(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     })?;
     salvage.retain(Table::Trash, |salvage, key, value| {
         let (owner, deleted_at, id) = keys::read_trashed(key)?;
-        let is_binned = tables::binned_at(salvage.store, owner, id)? == Some(deleted_at);
-        if is_binned {
-            tables::put_trashed(salvage.store, owner, deleted_at, id, &Trashed::from_bytes(value)?)?;
+        let is_trashed = tables::trashed_at(salvage.store, owner, id)? == Some(deleted_at);
+        if is_trashed {
+            tables::put_trashed(salvage.store, owner, deleted_at, id, &TrashedEntry::from_bytes(value)?)?;
         }
-        Ok(is_binned)
+        Ok(is_trashed)
     })?;
     Ok(())
 }
@@ -126,9 +126,9 @@ fn is_linked(store: &dyn ReadStore, entry: &Entry) -> Result<bool, Fault> {
 fn fits(salvage: &Salvage<'_>, entry: &Entry, parent: Option<&Entry>) -> Result<bool, Fault> {
     let store = &*salvage.store;
     let Some(parent) = parent else {
-        let deleted_at = tables::binned_at(store, entry.owner, entry.file_id)?;
+        let deleted_at = tables::trashed_at(store, entry.owner, entry.file_id)?;
         let trashed = deleted_at.map(|at| tables::trashed(store, entry.owner, at, entry.file_id)).transpose()?;
-        return Ok(entry.parent == DOOMED || trashed.flatten().is_some());
+        return Ok(entry.parent == REAP_PARENT || trashed.flatten().is_some());
     };
     let is_same_tree = salvage.payer(parent.owner)? == salvage.payer(entry.owner)?
         || tables::user(store, entry.owner)?.is_none()
@@ -143,10 +143,10 @@ fn fits(salvage: &Salvage<'_>, entry: &Entry, parent: Option<&Entry>) -> Result<
 
 fn widen_spans(salvage: &mut Salvage<'_>, mut entry: Entry) -> Result<(), Fault> {
     while let Some(mut parent) = tables::entry(salvage.store, entry.parent)? {
-        let own = if let EntryKind::Directory(span) = entry.kind { span } else { Span::default() };
+        let own = if let EntryKind::Directory(span) = entry.kind { span } else { SubtreeSpan::default() };
         let EntryKind::Directory(span) = parent.kind else { break };
         let bytes = own.bytes.saturating_add(u32::try_from(entry.name.len() + 1).unwrap_or(u32::MAX));
-        let wide = Span { components: span.components.max(own.components + 1), bytes: span.bytes.max(bytes) };
+        let wide = SubtreeSpan { components: span.components.max(own.components + 1), bytes: span.bytes.max(bytes) };
         if wide == span {
             break;
         }

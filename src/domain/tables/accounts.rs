@@ -1,9 +1,9 @@
 //! `Invites`, `AccessKeys`, `Removals` and `Audit`.
 
-use super::keys::{self, Ending};
-use super::{delete_expiry, put_expiry, read, stretch, write};
+use super::keys::{self, ExpiryTarget};
+use super::{delete_expiry, put_expiry, read, scan_prefix, write};
 use crate::record::Record;
-use crate::rows::{AuditRow, AuditState, Invite, Nothing, ProgramKey, Removal};
+use crate::rows::{AccessKeyRow, AccountRemoval, AuditRow, AuditState, EmptyRow, Invite};
 use crate::{AccessKey, Fault, ReadStore, Sha256, Store, Table, UserId};
 
 pub(crate) fn invite(store: &dyn ReadStore, hash: &Sha256) -> Result<Option<Invite>, Fault> {
@@ -20,52 +20,52 @@ pub(crate) fn invites(store: &dyn ReadStore, limit: usize) -> Result<Vec<(Sha256
 
 pub(crate) fn put_invite(store: &mut dyn Store, hash: &Sha256, invite: &Invite) -> Result<(), Fault> {
     write(store, Table::Invites, &hash.0, invite)?;
-    put_expiry(store, invite.expires_at, &Ending::Invite(*hash))
+    put_expiry(store, invite.expires_at, &ExpiryTarget::Invite(*hash))
 }
 
 pub(crate) fn delete_invite(store: &mut dyn Store, hash: &Sha256, invite: &Invite) -> Result<(), Fault> {
     store.delete(Table::Invites, &hash.0)?;
-    delete_expiry(store, invite.expires_at, &Ending::Invite(*hash))
+    delete_expiry(store, invite.expires_at, &ExpiryTarget::Invite(*hash))
 }
 
-pub(crate) fn program_key(store: &dyn ReadStore, key: AccessKey) -> Result<Option<ProgramKey>, Fault> {
+pub(crate) fn access_key(store: &dyn ReadStore, key: AccessKey) -> Result<Option<AccessKeyRow>, Fault> {
     read(store, Table::AccessKeys, &keys::access_key(key))
 }
 
-pub(crate) fn put_program_key(store: &mut dyn Store, key: AccessKey, row: &ProgramKey) -> Result<(), Fault> {
+pub(crate) fn put_access_key(store: &mut dyn Store, key: AccessKey, row: &AccessKeyRow) -> Result<(), Fault> {
     write(store, Table::AccessKeys, &keys::access_key(key), row)?;
-    write(store, Table::AccessKeysByUser, &keys::access_key_by_user(row.user, key), &Nothing {})?;
-    row.expires_at.map_or(Ok(()), |at| put_expiry(store, at, &Ending::Key(key)))
+    write(store, Table::AccessKeysByUser, &keys::access_key_by_user(row.user, key), &EmptyRow {})?;
+    row.expires_at.map_or(Ok(()), |at| put_expiry(store, at, &ExpiryTarget::Key(key)))
 }
 
-pub(crate) fn delete_program_key(store: &mut dyn Store, key: AccessKey, row: &ProgramKey) -> Result<(), Fault> {
+pub(crate) fn delete_access_key(store: &mut dyn Store, key: AccessKey, row: &AccessKeyRow) -> Result<(), Fault> {
     store.delete(Table::AccessKeys, &keys::access_key(key))?;
     store.delete(Table::AccessKeysByUser, &keys::access_key_by_user(row.user, key))?;
-    row.expires_at.map_or(Ok(()), |at| delete_expiry(store, at, &Ending::Key(key)))
+    row.expires_at.map_or(Ok(()), |at| delete_expiry(store, at, &ExpiryTarget::Key(key)))
 }
 
 /// At most `limit` access keys of a user, in no particular order.
 pub(crate) fn keys_of(store: &dyn ReadStore, user: UserId, limit: usize) -> Result<Vec<AccessKey>, Fault> {
-    let rows = stretch(store, Table::AccessKeysByUser, &keys::user(user), &[], limit)?;
+    let rows = scan_prefix(store, Table::AccessKeysByUser, &keys::user(user), &[], limit)?;
     rows.iter().map(|(key, _)| Ok(keys::read_access_key_by_user(key)?.1)).collect()
 }
 
 /// Maximum concurrent account removals. Their rows are held in memory, and one scan reads them all.
 pub(crate) const MAX_REMOVALS: usize = 16;
 
-pub(crate) fn removal(store: &dyn ReadStore, user: UserId) -> Result<Option<Removal>, Fault> {
+pub(crate) fn removal(store: &dyn ReadStore, user: UserId) -> Result<Option<AccountRemoval>, Fault> {
     read(store, Table::Removals, &keys::user(user))
 }
 
 /// All removals in progress, sorted by user id.
-pub(crate) fn removals(store: &dyn ReadStore) -> Result<Vec<(UserId, Removal)>, Fault> {
+pub(crate) fn removals(store: &dyn ReadStore) -> Result<Vec<(UserId, AccountRemoval)>, Fault> {
     let rows = store.scan(Table::Removals, &[], None, MAX_REMOVALS)?;
     rows.iter()
-        .map(|(key, value)| Ok((UserId(keys::read_u64(key, Table::Removals)?), Removal::from_bytes(value)?)))
+        .map(|(key, value)| Ok((UserId(keys::read_u64(key, Table::Removals)?), AccountRemoval::from_bytes(value)?)))
         .collect()
 }
 
-pub(crate) fn put_removal(store: &mut dyn Store, user: UserId, removal: &Removal) -> Result<(), Fault> {
+pub(crate) fn put_removal(store: &mut dyn Store, user: UserId, removal: &AccountRemoval) -> Result<(), Fault> {
     write(store, Table::Removals, &keys::user(user), removal)
 }
 

@@ -4,7 +4,7 @@ use super::{keys, read, write};
 use crate::attributes::Tags;
 use crate::record::Record;
 use crate::rows::{
-    Bucket, BucketDocument, BucketPolicy, Cors, DocumentKind, Lifecycle, Number, PublicAccessBlock, PublishedName,
+    Bucket, BucketDocument, BucketPolicy, Cors, DocumentKind, Lifecycle, NumberRow, PublicAccessBlock, PublishedName,
 };
 use crate::{Fault, FileId, ReadStore, Store, Table};
 
@@ -36,8 +36,8 @@ pub(crate) fn put_bucket(store: &mut dyn Store, id: FileId, row: &Bucket) -> Res
     write(store, Table::Buckets, &keys::entry(id), row)
 }
 
-/// Removes all settings of a directory and releases its name. Returns the number of rows touched, which is 0 for a directory
-/// without settings.
+/// Removes all settings of a directory and releases its name. Returns the number of rows touched, which is 0 for a
+/// directory without settings.
 pub(crate) fn delete_bucket(store: &mut dyn Store, id: FileId) -> Result<u32, Fault> {
     let Some(row) = bucket(store, id)? else { return Ok(0) };
     for kind in DocumentKind::ALL.into_iter().filter(|kind| row.has(*kind)) {
@@ -120,7 +120,7 @@ pub(crate) fn published(store: &dyn ReadStore, name: &str) -> Result<Option<Publ
 pub(crate) fn put_published(store: &mut dyn Store, name: &str, row: &PublishedName) -> Result<(), Fault> {
     if published(store, name)?.is_none() {
         let count = number_of_published(store)?;
-        write(store, Table::Meta, NAME_COUNT, &Number(count.saturating_add(1)))?;
+        write(store, Table::Meta, NAME_COUNT, &NumberRow(count.saturating_add(1)))?;
     }
     write(store, Table::BucketNames, name.as_bytes(), row)
 }
@@ -128,11 +128,12 @@ pub(crate) fn put_published(store: &mut dyn Store, name: &str, row: &PublishedNa
 /// The name must have a row.
 pub(crate) fn delete_published(store: &mut dyn Store, name: &str) -> Result<(), Fault> {
     let count = number_of_published(store)?;
-    write(store, Table::Meta, NAME_COUNT, &Number(count.saturating_sub(1)))?;
+    write(store, Table::Meta, NAME_COUNT, &NumberRow(count.saturating_sub(1)))?;
     store.delete(Table::BucketNames, name.as_bytes())
 }
 
-/// Separates a name from its bucket. A name that has been public stays reserved for its owner, because links to it exist.
+/// Separates a name from its bucket. A name that has been public stays reserved for its owner, because links to it
+/// exist.
 pub(crate) fn release_bucket_name(store: &mut dyn Store, name: &str) -> Result<(), Fault> {
     match published(store, name)? {
         Some(row) if row.was_public => put_published(store, name, &PublishedName { bucket: None, ..row }),
@@ -143,7 +144,7 @@ pub(crate) fn release_bucket_name(store: &mut dyn Store, name: &str) -> Result<(
 
 /// The number of names that are published or reserved.
 pub(crate) fn number_of_published(store: &dyn ReadStore) -> Result<u64, Fault> {
-    Ok(read::<Number>(store, Table::Meta, NAME_COUNT)?.map_or(0, |count| count.0))
+    Ok(read::<NumberRow>(store, Table::Meta, NAME_COUNT)?.map_or(0, |count| count.0))
 }
 
 /// The public access block that an admin has set for all buckets.

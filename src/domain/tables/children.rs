@@ -13,10 +13,10 @@
 use super::keys;
 use super::{entry, read, schema, write};
 use crate::path::MAX_COMPONENTS;
-use crate::rows::{BIN, Children, DOOMED, Entry, NO_PARENT, Number};
+use crate::rows::{ChildCounts, Entry, NO_PARENT, NumberRow, REAP_PARENT, TRASH_PARENT};
 use crate::{Fault, FileId, ReadStore, Schema, Store, Table};
 
-pub(crate) fn number_of_children(store: &dyn ReadStore, directory: FileId) -> Result<Children, Fault> {
+pub(crate) fn number_of_children(store: &dyn ReadStore, directory: FileId) -> Result<ChildCounts, Fault> {
     Ok(read(store, Table::Children, &keys::entry(directory))?.unwrap_or_default())
 }
 
@@ -26,35 +26,35 @@ pub(crate) fn number_of_subdirectories(store: &dyn ReadStore, directory: FileId)
     Ok(if children.all == 0 { Some(0) } else { children.directories })
 }
 
-fn put(store: &mut dyn Store, directory: FileId, children: Children) -> Result<(), Fault> {
+fn put(store: &mut dyn Store, directory: FileId, children: ChildCounts) -> Result<(), Fault> {
     let key = keys::entry(directory);
-    if children == Children::default() {
+    if children == ChildCounts::default() {
         return store.delete(Table::Children, &key);
     }
     write(store, Table::Children, &key, &children)
 }
 
 /// Whether the entry is a file, or a directory with a file somewhere below it.
-pub(crate) fn is_filled(store: &dyn ReadStore, entry: &Entry) -> Result<bool, Fault> {
-    Ok(!entry.is_directory() || number_of_children(store, entry.file_id)?.filled > 0)
+pub(crate) fn leads_to_file(store: &dyn ReadStore, entry: &Entry) -> Result<bool, Fault> {
+    Ok(!entry.is_directory() || number_of_children(store, entry.file_id)?.with_files > 0)
 }
 
 /// The table that holds the name of a child of `parent`.
-fn table_of(parent: FileId, filled: bool) -> Table {
-    if filled || parent == DOOMED || parent == BIN { Table::Names } else { Table::Bare }
+fn table_of(parent: FileId, has_files: bool) -> Table {
+    if has_files || parent == REAP_PARENT || parent == TRASH_PARENT { Table::Names } else { Table::Bare }
 }
 
-fn put_name(store: &mut dyn Store, entry: &Entry, filled: bool) -> Result<(), Fault> {
+fn put_name(store: &mut dyn Store, entry: &Entry, has_files: bool) -> Result<(), Fault> {
     let key = keys::name(entry.parent, &entry.name);
-    write(store, table_of(entry.parent, filled), &key, &Number(entry.file_id.0))
+    write(store, table_of(entry.parent, has_files), &key, &NumberRow(entry.file_id.0))
 }
 
-fn delete_name(store: &mut dyn Store, entry: &Entry, filled: bool) -> Result<(), Fault> {
-    store.delete(table_of(entry.parent, filled), &keys::name(entry.parent, &entry.name))
+fn delete_name(store: &mut dyn Store, entry: &Entry, has_files: bool) -> Result<(), Fault> {
+    store.delete(table_of(entry.parent, has_files), &keys::name(entry.parent, &entry.name))
 }
 
-/// `DeletedNames`: parent (8), name, then NUL for a file or `/` for a directory. Names contain neither, so these keys are in S3's
-/// order and differ from every key of `Names`.
+/// `DeletedNames`: parent (8), name, then NUL for a file or `/` for a directory. Names contain neither, so these keys
+/// are in S3's order and differ from every key of `Names`.
 pub(crate) fn deleted_key(parent: FileId, name: &str, is_directory: bool) -> Vec<u8> {
     let mut key = keys::name(parent, name);
     key.push(if is_directory { b'/' } else { 0 });
@@ -76,13 +76,13 @@ fn count_deleted(store: &mut dyn Store, directory: FileId, change: i64) -> Resul
 }
 
 /// Adds an entry's name to its parent, and updates the counts.
-pub(super) fn come(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
+pub(super) fn add_child(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     if entry.deleted {
-        write(store, Table::DeletedNames, &name_key(entry), &Number(entry.file_id.0))?;
+        write(store, Table::DeletedNames, &name_key(entry), &NumberRow(entry.file_id.0))?;
         return count_deleted(store, entry.parent, 1);
     }
-    let filled = is_filled(store, entry)?;
-    put_name(store, entry, filled)?;
+    let has_files = leads_to_file(store, entry)?;
+    put_name(store, entry, has_files)?;
     let mut children = number_of_children(store, entry.parent)?;
     if children.all == 0 && schema(store)? >= Some(Schema::SECOND) {
         children.directories = Some(0);
@@ -90,27 +90,27 @@ pub(super) fn come(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     children.all = children.all.saturating_add(1);
     children.directories = children.directories.map(|count| count.saturating_add(entry.is_directory().into()));
     put(store, entry.parent, children)?;
-    if filled { climb(store, entry.parent, Climb::Filled) } else { Ok(()) }
+    if has_files { propagate(store, entry.parent, FilePresenceChange::Filled) } else { Ok(()) }
 }
 
 /// Removes an entry's name from its parent, and updates the counts.
-pub(super) fn go(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
+pub(super) fn remove_child(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     if entry.deleted {
         store.delete(Table::DeletedNames, &name_key(entry))?;
         return count_deleted(store, entry.parent, -1);
     }
-    let filled = is_filled(store, entry)?;
-    delete_name(store, entry, filled)?;
+    let has_files = leads_to_file(store, entry)?;
+    delete_name(store, entry, has_files)?;
     let mut children = number_of_children(store, entry.parent)?;
     children.all = children.all.saturating_sub(1);
     let directories = children.directories.filter(|_| children.all > 0);
     children.directories = directories.map(|count| count.saturating_sub(entry.is_directory().into()));
     put(store, entry.parent, children)?;
-    if filled { climb(store, entry.parent, Climb::Emptied) } else { Ok(()) }
+    if has_files { propagate(store, entry.parent, FilePresenceChange::Emptied) } else { Ok(()) }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Climb {
+enum FilePresenceChange {
     Filled,
     Emptied,
 }
@@ -118,22 +118,22 @@ enum Climb {
 /// Records that a directory gained or lost a child that leads to a file. If that was the first or the last one, the
 /// directory's own name moves to the other table, and the change continues with its parent. The loop is limited to the
 /// maximum path depth, because restored rows may be deeper or cyclic.
-fn climb(store: &mut dyn Store, directory: FileId, climb: Climb) -> Result<(), Fault> {
+fn propagate(store: &mut dyn Store, directory: FileId, propagate: FilePresenceChange) -> Result<(), Fault> {
     let mut at = directory;
     for _ in 0..=MAX_COMPONENTS {
-        if at == NO_PARENT || at == DOOMED || at == BIN {
+        if at == NO_PARENT || at == REAP_PARENT || at == TRASH_PARENT {
             break;
         }
         let mut children = number_of_children(store, at)?;
-        let (before, filled) = (children.filled, climb == Climb::Filled);
-        children.filled = if filled { before.saturating_add(1) } else { before.saturating_sub(1) };
-        let turns = (before == 0) != (children.filled == 0);
+        let (before, has_files) = (children.with_files, propagate == FilePresenceChange::Filled);
+        children.with_files = if has_files { before.saturating_add(1) } else { before.saturating_sub(1) };
+        let changes_table = (before == 0) != (children.with_files == 0);
         put(store, at, children)?;
         // A restore may write a directory after its children.
-        let Some(entry) = (if turns { entry(store, at)? } else { None }) else { break };
+        let Some(entry) = (if changes_table { entry(store, at)? } else { None }) else { break };
         if entry.parent != NO_PARENT {
-            delete_name(store, &entry, !filled)?;
-            put_name(store, &entry, filled)?;
+            delete_name(store, &entry, !has_files)?;
+            put_name(store, &entry, has_files)?;
         }
         at = entry.parent;
     }

@@ -1,9 +1,9 @@
 //! `Contents`, `Extents` and `Dead`.
 
-use super::{keys, read, stretch, write};
+use super::{keys, read, scan_prefix, write};
 use crate::record::Record;
-use crate::rows::{Content, Cursor, Dead, Extent, Layout};
-use crate::stop::{Stop, astray};
+use crate::rows::{Content, ContentLayout, CursorRow, DeadContent, Extent};
+use crate::rule_error::{RuleError, inconsistent};
 use crate::{ClusterTime, ContentId, ExtentAt, Fault, ReadStore, Store, Table};
 
 pub(crate) fn content(store: &dyn ReadStore, id: ContentId) -> Result<Option<Content>, Fault> {
@@ -11,8 +11,8 @@ pub(crate) fn content(store: &dyn ReadStore, id: ContentId) -> Result<Option<Con
 }
 
 /// A content that another row references. A missing row means that the index is inconsistent.
-pub(crate) fn known_content(store: &dyn ReadStore, id: ContentId) -> Result<Content, Stop> {
-    content(store, id)?.ok_or_else(|| astray(format!("content {id} is referenced but missing")))
+pub(crate) fn require_content(store: &dyn ReadStore, id: ContentId) -> Result<Content, RuleError> {
+    content(store, id)?.ok_or_else(|| inconsistent(format!("content {id} is referenced but missing")))
 }
 
 pub(crate) fn put_content(store: &mut dyn Store, id: ContentId, content: &Content) -> Result<(), Fault> {
@@ -30,10 +30,10 @@ pub(crate) fn extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<Exten
 
 fn extent_in(store: &dyn ReadStore, content: Option<Content>, at: ExtentAt) -> Result<Option<Extent>, Fault> {
     Ok(match content.map(|content| content.layout) {
-        Some(Layout::One(extent)) => (at.offset == 0).then_some(extent),
-        Some(Layout::Many(_)) => read(store, Table::Extents, &keys::extent(at))?,
+        Some(ContentLayout::One(extent)) => (at.offset == 0).then_some(extent),
+        Some(ContentLayout::Many(_)) => read(store, Table::Extents, &keys::extent(at))?,
         // The extents belong to the referenced contents.
-        Some(Layout::Pieces(_) | Layout::Slices(_)) | None => None,
+        Some(ContentLayout::Pieces(_) | ContentLayout::Slices(_)) | None => None,
     })
 }
 
@@ -46,12 +46,12 @@ pub(crate) fn live_extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<
 pub(crate) fn put_extent(store: &mut dyn Store, at: ExtentAt, new: &Extent) -> Result<(), Fault> {
     let Some(mut content) = content(store, at.content_id)? else { return Ok(()) };
     match &mut content.layout {
-        Layout::One(extent) => {
+        ContentLayout::One(extent) => {
             extent.clone_from(new);
             put_content(store, at.content_id, &content)
         }
-        Layout::Many(_) => write(store, Table::Extents, &keys::extent(at), new),
-        Layout::Pieces(_) | Layout::Slices(_) => Ok(()),
+        ContentLayout::Many(_) => write(store, Table::Extents, &keys::extent(at), new),
+        ContentLayout::Pieces(_) | ContentLayout::Slices(_) => Ok(()),
     }
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn extents_of(
     limit: usize,
 ) -> Result<Vec<(ExtentAt, Extent)>, Fault> {
     let from = keys::extent(ExtentAt { content_id: id, offset });
-    let rows = stretch(store, Table::Extents, &keys::content(id), &from, limit)?;
+    let rows = scan_prefix(store, Table::Extents, &keys::content(id), &from, limit)?;
     rows.iter().map(|(key, value)| Ok((keys::read_extent(key, Table::Extents)?, Extent::from_bytes(value)?))).collect()
 }
 
@@ -93,12 +93,12 @@ pub(crate) fn extents_from(
 }
 
 /// Returns the offset and size of the first extent or piece that starts at or after an offset.
-type FirstFrom<'a> = dyn Fn(u64) -> Result<Option<(u64, u64)>, Fault> + 'a;
+type NextRangeLookup<'a> = dyn Fn(u64) -> Result<Option<(u64, u64)>, Fault> + 'a;
 
 /// The start of the extent or piece that contains `offset`. Scans only go forwards, so this starts one default extent
 /// size earlier, and doubles that distance until it finds a row. It then bisects, because extents may be as small as 64
 /// bytes.
-pub(super) fn start_of(offset: u64, first_from: &FirstFrom<'_>) -> Result<Option<u64>, Fault> {
+pub(super) fn start_of(offset: u64, first_from: &NextRangeLookup<'_>) -> Result<Option<u64>, Fault> {
     let first_from = |from| Ok::<_, Fault>(first_from(from)?.filter(|(start, _)| *start <= offset));
     let mut back: u64 = 64 << 20;
     let (mut start, mut size) = loop {
@@ -146,10 +146,10 @@ pub(crate) fn extents_after(
         for (key, value) in &rows {
             let id = keys::read_content(key)?;
             match Content::from_bytes(value)?.layout {
-                Layout::One(extent) => found.push((id.start(), extent)),
-                Layout::Many(_) => found.extend(extents_of(store, id, 0, limit.saturating_sub(found.len()))?),
+                ContentLayout::One(extent) => found.push((id.start(), extent)),
+                ContentLayout::Many(_) => found.extend(extents_of(store, id, 0, limit.saturating_sub(found.len()))?),
                 // The scan reaches the contents that it refers to.
-                Layout::Pieces(_) | Layout::Slices(_) => {}
+                ContentLayout::Pieces(_) | ContentLayout::Slices(_) => {}
             }
             if found.len() >= limit {
                 return Ok((found, false));
@@ -164,7 +164,7 @@ pub(crate) fn extents_after(
 }
 
 /// Queues an unreferenced content, to be reaped at `due`.
-pub(crate) fn put_dead(store: &mut dyn Store, due: ClusterTime, id: ContentId, row: &Dead) -> Result<(), Fault> {
+pub(crate) fn put_dead(store: &mut dyn Store, due: ClusterTime, id: ContentId, row: &DeadContent) -> Result<(), Fault> {
     let key = keys::dead(due, id);
     if key < dead_from(store)? {
         put_dead_from(store, &key)?;
@@ -187,11 +187,11 @@ pub(crate) fn note_dead_from(store: &mut dyn Store, now: ClusterTime) -> Result<
 
 /// A lower bound of the keys in `Dead`. Scans start here, to skip the uncompacted tombstones of reaped contents.
 pub(crate) fn dead_from(store: &dyn ReadStore) -> Result<Vec<u8>, Fault> {
-    Ok(read::<Cursor>(store, Table::Meta, keys::meta::DEAD_FROM)?.map(|mark| mark.0).unwrap_or_default())
+    Ok(read::<CursorRow>(store, Table::Meta, keys::meta::DEAD_FROM)?.map(|mark| mark.0).unwrap_or_default())
 }
 
 fn put_dead_from(store: &mut dyn Store, key: &[u8]) -> Result<(), Fault> {
-    write(store, Table::Meta, keys::meta::DEAD_FROM, &Cursor(key.to_vec()))
+    write(store, Table::Meta, keys::meta::DEAD_FROM, &CursorRow(key.to_vec()))
 }
 
 /// At most `limit` dead contents that are due at `now` or lost their last reference before `unread_before`, earliest
@@ -201,11 +201,11 @@ pub(crate) fn dead(
     now: ClusterTime,
     unread_before: ClusterTime,
     limit: usize,
-) -> Result<Vec<(ClusterTime, ContentId, Dead)>, Fault> {
+) -> Result<Vec<(ClusterTime, ContentId, DeadContent)>, Fault> {
     let mut found = Vec::new();
     for (key, value) in store.scan(Table::Dead, &dead_from(store)?, None, limit)? {
         let (due, id) = keys::read_dead(&key)?;
-        let row = Dead::from_bytes(&value)?;
+        let row = DeadContent::from_bytes(&value)?;
         if due > now && row.since >= unread_before {
             break;
         }

@@ -1,24 +1,25 @@
 //! `Feeds`, `Events` and `Notifications`.
 
-use super::{keys, read, stretch, write};
+use super::{keys, read, scan_prefix, write};
 use crate::record::Record;
-use crate::rows::{Event, Feed, Notifications, Number};
+use crate::rows::{Feed, FeedEvent, Notifications, NumberRow};
 use crate::{Fault, FileId, ReadStore, Store, Table, UserId};
 
 /// Buckets with notification rules per cluster. The leader keeps them all in memory.
 pub(crate) const MAX_NOTIFYING_BUCKETS: usize = 500;
 
-/// The key in `Meta` of the number of rows in `Feeds`. It is in memory, so a cluster without feeds reads nothing for them.
+/// The key in `Meta` of the number of rows in `Feeds`. It is in memory, so a cluster without feeds reads nothing for
+/// them.
 const FEEDS: &[u8] = b"feeds";
 
 pub(crate) fn count_feeds(store: &dyn ReadStore) -> Result<u64, Fault> {
-    Ok(read::<Number>(store, Table::Meta, FEEDS)?.map_or(0, |count| count.0))
+    Ok(read::<NumberRow>(store, Table::Meta, FEEDS)?.map_or(0, |count| count.0))
 }
 
 pub(crate) fn add_to_feeds(store: &mut dyn Store, change: i64) -> Result<(), Fault> {
     match count_feeds(store)?.saturating_add_signed(change) {
         0 => store.delete(Table::Meta, FEEDS),
-        count => write(store, Table::Meta, FEEDS, &Number(count)),
+        count => write(store, Table::Meta, FEEDS, &NumberRow(count)),
     }
 }
 
@@ -27,10 +28,10 @@ fn access_losses_key(user: UserId) -> Vec<u8> {
     format!("access_losses.{}", user.0 % 256).into_bytes()
 }
 
-/// A counter for losses of access that make no event. While any feed exists, it rises when the user leaves a group or is
-/// disabled, and when a policy of one of the user's buckets is replaced or removed.
+/// A counter for losses of access that make no event. While any feed exists, it rises when the user leaves a group or
+/// is disabled, and when a policy of one of the user's buckets is replaced or removed.
 pub(crate) fn access_losses(store: &dyn ReadStore, user: UserId) -> Result<u64, Fault> {
-    Ok(read::<Number>(store, Table::Meta, &access_losses_key(user))?.map_or(0, |count| count.0))
+    Ok(read::<NumberRow>(store, Table::Meta, &access_losses_key(user))?.map_or(0, |count| count.0))
 }
 
 pub(crate) fn note_access_loss(store: &mut dyn Store, user: UserId) -> Result<(), Fault> {
@@ -38,7 +39,7 @@ pub(crate) fn note_access_loss(store: &mut dyn Store, user: UserId) -> Result<()
         return Ok(());
     }
     let losses = access_losses(store, user)?.saturating_add(1);
-    write(store, Table::Meta, &access_losses_key(user), &Number(losses))
+    write(store, Table::Meta, &access_losses_key(user), &NumberRow(losses))
 }
 
 pub(crate) fn feed(store: &dyn ReadStore, owner: UserId) -> Result<Option<Feed>, Fault> {
@@ -55,7 +56,12 @@ pub(crate) fn put_feed(store: &mut dyn Store, owner: UserId, feed: &Feed) -> Res
 }
 
 /// Appends an event. The caller writes the feed's row.
-pub(crate) fn push_event(store: &mut dyn Store, owner: UserId, feed: &mut Feed, event: &Event) -> Result<(), Fault> {
+pub(crate) fn push_event(
+    store: &mut dyn Store,
+    owner: UserId,
+    feed: &mut Feed,
+    event: &FeedEvent,
+) -> Result<(), Fault> {
     let bytes = event.to_bytes();
     store.put(Table::Events, &keys::pair(owner.0, feed.next), &bytes)?;
     (feed.next, feed.bytes) = (feed.next.saturating_add(1), feed.bytes.saturating_add(bytes.len() as u64));
@@ -76,9 +82,11 @@ pub(crate) fn events(
     owner: UserId,
     from: u64,
     limit: usize,
-) -> Result<Vec<(u64, Event)>, Fault> {
-    let rows = stretch(store, Table::Events, &keys::user(owner), &keys::pair(owner.0, from), limit)?;
-    rows.iter().map(|(key, value)| Ok((keys::read_pair(key, Table::Events)?.1, Event::from_bytes(value)?))).collect()
+) -> Result<Vec<(u64, FeedEvent)>, Fault> {
+    let rows = scan_prefix(store, Table::Events, &keys::user(owner), &keys::pair(owner.0, from), limit)?;
+    rows.iter()
+        .map(|(key, value)| Ok((keys::read_pair(key, Table::Events)?.1, FeedEvent::from_bytes(value)?)))
+        .collect()
 }
 
 pub(crate) fn notifications(store: &dyn ReadStore, owner: UserId, bucket: FileId) -> Result<Notifications, Fault> {
@@ -87,7 +95,7 @@ pub(crate) fn notifications(store: &dyn ReadStore, owner: UserId, bucket: FileId
 
 /// The number of a user's buckets with notification rules, up to `limit`.
 pub(crate) fn count_notifying(store: &dyn ReadStore, owner: UserId, limit: usize) -> Result<usize, Fault> {
-    Ok(stretch(store, Table::Notifications, &keys::user(owner), &[], limit)?.len())
+    Ok(scan_prefix(store, Table::Notifications, &keys::user(owner), &[], limit)?.len())
 }
 
 /// A row without rules is deleted.

@@ -2,7 +2,7 @@
 
 use super::{keys, read, write};
 use crate::record::Record;
-use crate::rows::{Group, GroupList, Number};
+use crate::rows::{Group, GroupList, NumberRow};
 use crate::{Fault, GroupId, ReadStore, Store, Table, UserId};
 
 pub(crate) fn group(store: &dyn ReadStore, id: GroupId) -> Result<Option<Group>, Fault> {
@@ -10,7 +10,7 @@ pub(crate) fn group(store: &dyn ReadStore, id: GroupId) -> Result<Option<Group>,
 }
 
 pub(crate) fn group_id(store: &dyn ReadStore, name: &str) -> Result<Option<GroupId>, Fault> {
-    Ok(read::<Number>(store, Table::GroupNames, name.as_bytes())?.map(|id| GroupId(id.0)))
+    Ok(read::<NumberRow>(store, Table::GroupNames, name.as_bytes())?.map(|id| GroupId(id.0)))
 }
 
 pub(crate) fn group_named(store: &dyn ReadStore, name: &str) -> Result<Option<(GroupId, Group)>, Fault> {
@@ -45,7 +45,7 @@ pub(crate) fn put_groups_of(store: &mut dyn Store, user: UserId, groups: Vec<Gro
 
 pub(crate) fn put_group(store: &mut dyn Store, id: GroupId, group: &Group) -> Result<(), Fault> {
     write(store, Table::Groups, &keys::group(id), group)?;
-    write(store, Table::GroupNames, group.name.as_bytes(), &Number(id.0))
+    write(store, Table::GroupNames, group.name.as_bytes(), &NumberRow(id.0))
 }
 
 pub(crate) fn delete_group(store: &mut dyn Store, id: GroupId, group: &Group) -> Result<(), Fault> {

@@ -4,11 +4,11 @@
 //! Parts before the last have a fixed length, so no separator is needed and none can be forged by a name: in
 //! `parent/name` as text the children of `1` and of `10` would mingle, and a name could reach into another directory.
 
-mod acting;
+mod credentials;
 mod expiries;
 pub(crate) mod meta;
 
-pub(crate) use acting::*;
+pub(crate) use credentials::*;
 pub(crate) use expiries::*;
 
 use crate::rows::SweepKind;
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The key of a table that has a single row.
-pub(crate) const ONLY: &[u8] = b"only";
+pub(crate) const SINGLETON: &[u8] = b"only";
 
 pub(crate) fn entry(id: FileId) -> [u8; 8] {
     id.0.to_be_bytes()
@@ -30,19 +30,19 @@ pub(crate) fn name(parent: FileId, name: &str) -> Vec<u8> {
 }
 
 /// The name of an entry that waits to be reaped. It is unique, because an entry is permanently deleted only once.
-pub(crate) fn doomed_name(id: FileId) -> String {
+pub(crate) fn reap_name(id: FileId) -> String {
     format!("{:016x}", id.0)
 }
 
 /// The name of an entry in the trash: its deletion time and its id.
-pub(crate) fn binned_name(deleted_at: ClusterTime, id: FileId) -> String {
+pub(crate) fn trash_name(deleted_at: ClusterTime, id: FileId) -> String {
     format!("{:016x}{:016x}", deleted_at.0, id.0)
 }
 
 /// The deletion time in a trash name; `None` if `name` is not a valid trash name for `id`.
-pub(crate) fn read_binned_name(name: &str, id: FileId) -> Option<ClusterTime> {
+pub(crate) fn read_trash_name(name: &str, id: FileId) -> Option<ClusterTime> {
     let deleted_at = ClusterTime(u64::from_str_radix(name.get(..16)?, 16).ok()?);
-    (binned_name(deleted_at, id) == name).then_some(deleted_at)
+    (trash_name(deleted_at, id) == name).then_some(deleted_at)
 }
 
 /// `Contents`: content (16).
@@ -51,7 +51,7 @@ pub(crate) fn content(id: ContentId) -> [u8; 16] {
 }
 
 pub(crate) fn read_content(key: &[u8]) -> Result<ContentId, Fault> {
-    key.try_into().map(|id| ContentId(u128::from_be_bytes(id))).map_err(|_| bad(Table::Contents))
+    key.try_into().map(|id| ContentId(u128::from_be_bytes(id))).map_err(|_| damaged_key(Table::Contents))
 }
 
 /// `Extents` and `Pieces`: content (16), offset (8). A content's rows are contiguous and sorted by offset.
@@ -60,7 +60,7 @@ pub(crate) fn extent(at: ExtentAt) -> Vec<u8> {
 }
 
 pub(crate) fn read_extent(key: &[u8], table: Table) -> Result<ExtentAt, Fault> {
-    let (id, offset) = key.split_first_chunk::<16>().ok_or_else(|| bad(table))?;
+    let (id, offset) = key.split_first_chunk::<16>().ok_or_else(|| damaged_key(table))?;
     Ok(ExtentAt { content_id: ContentId(u128::from_be_bytes(*id)), offset: read_u64(offset, table)? })
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn member_key(uuid: ServerUuid) -> [u8; 16] {
 }
 
 pub(crate) fn read_member_key(key: &[u8]) -> Result<ServerUuid, Fault> {
-    key.try_into().map(u128::from_be_bytes).map(ServerUuid).map_err(|_| bad(Table::MemberKeys))
+    key.try_into().map(u128::from_be_bytes).map(ServerUuid).map_err(|_| damaged_key(Table::MemberKeys))
 }
 
 /// `Parts`: upload (16), number (4). An upload's parts are contiguous and sorted by number.
@@ -79,8 +79,8 @@ pub(crate) fn part(upload: ContentId, number: u32) -> Vec<u8> {
 }
 
 pub(crate) fn read_part(key: &[u8]) -> Result<(ContentId, u32), Fault> {
-    let (id, number) = key.split_first_chunk::<16>().ok_or_else(|| bad(Table::Parts))?;
-    let number = number.try_into().map(u32::from_be_bytes).map_err(|_| bad(Table::Parts))?;
+    let (id, number) = key.split_first_chunk::<16>().ok_or_else(|| damaged_key(Table::Parts))?;
+    let number = number.try_into().map(u32::from_be_bytes).map_err(|_| damaged_key(Table::Parts))?;
     Ok((ContentId(u128::from_be_bytes(*id)), number))
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn upload(user: UserId, id: ContentId) -> Vec<u8> {
 
 pub(crate) fn read_upload(key: &[u8], table: Table) -> Result<(UserId, ContentId), Fault> {
     let (user, id) = split_u64(key, table)?;
-    let id = id.try_into().map(u128::from_be_bytes).map_err(|_| bad(table))?;
+    let id = id.try_into().map(u128::from_be_bytes).map_err(|_| damaged_key(table))?;
     Ok((UserId(user), ContentId(id)))
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn pin(id: ContentId, user: UserId) -> Vec<u8> {
 }
 
 pub(crate) fn read_pin(key: &[u8], table: Table) -> Result<(ContentId, UserId), Fault> {
-    let (id, user) = key.split_first_chunk::<16>().ok_or_else(|| bad(table))?;
+    let (id, user) = key.split_first_chunk::<16>().ok_or_else(|| damaged_key(table))?;
     Ok((ContentId(u128::from_be_bytes(*id)), UserId(read_u64(user, table)?)))
 }
 
@@ -132,7 +132,7 @@ pub(crate) fn property(file: FileId, name: &str) -> Vec<u8> {
 
 pub(crate) fn read_property(key: &[u8]) -> Result<(FileId, String), Fault> {
     let (file, name) = split_u64(key, Table::Properties)?;
-    let name = String::from_utf8(name.to_vec()).map_err(|_| bad(Table::Properties))?;
+    let name = String::from_utf8(name.to_vec()).map_err(|_| damaged_key(Table::Properties))?;
     Ok((FileId(file), name))
 }
 
@@ -153,7 +153,7 @@ pub(crate) fn pair(first: u64, second: u64) -> [u8; 16] {
 
 pub(crate) fn read_name(key: &[u8]) -> Result<(FileId, String), Fault> {
     let (parent, name) = split_u64(key, Table::Names)?;
-    let name = String::from_utf8(name.to_vec()).map_err(|_| bad(Table::Names))?;
+    let name = String::from_utf8(name.to_vec()).map_err(|_| damaged_key(Table::Names))?;
     Ok((FileId(parent), name))
 }
 
@@ -164,7 +164,7 @@ pub(crate) fn placement(server: ServerId, blob: BlobId) -> Vec<u8> {
 
 pub(crate) fn read_placement(key: &[u8]) -> Result<(ServerId, BlobId), Fault> {
     let (server, blob) = split_u64(key, Table::Placements)?;
-    let blob = blob.try_into().map(u128::from_be_bytes).map_err(|_| bad(Table::Placements))?;
+    let blob = blob.try_into().map(u128::from_be_bytes).map_err(|_| damaged_key(Table::Placements))?;
     Ok((ServerId(server), BlobId(blob)))
 }
 
@@ -175,9 +175,9 @@ pub(crate) fn garbage(server: ServerId, blob: BlobId, copy: CopyId) -> Vec<u8> {
 
 pub(crate) fn read_garbage(key: &[u8]) -> Result<(ServerId, BlobId, CopyId), Fault> {
     let (server, rest) = split_u64(key, Table::Garbage)?;
-    let (blob, copy) = rest.split_at_checked(16).ok_or_else(|| bad(Table::Garbage))?;
-    let blob = blob.try_into().map(u128::from_be_bytes).map_err(|_| bad(Table::Garbage))?;
-    let copy = copy.try_into().map(u128::from_be_bytes).map_err(|_| bad(Table::Garbage))?;
+    let (blob, copy) = rest.split_at_checked(16).ok_or_else(|| damaged_key(Table::Garbage))?;
+    let blob = blob.try_into().map(u128::from_be_bytes).map_err(|_| damaged_key(Table::Garbage))?;
+    let copy = copy.try_into().map(u128::from_be_bytes).map_err(|_| damaged_key(Table::Garbage))?;
     Ok((ServerId(server), BlobId(blob), CopyId(copy)))
 }
 
@@ -249,11 +249,11 @@ pub(crate) fn read_pair(key: &[u8], table: Table) -> Result<(u64, u64), Fault> {
 }
 
 pub(crate) fn read_digest(key: &[u8], table: Table) -> Result<Sha256, Fault> {
-    key.try_into().map(Sha256).map_err(|_| bad(table))
+    key.try_into().map(Sha256).map_err(|_| damaged_key(table))
 }
 
 pub(crate) fn read_u64(key: &[u8], table: Table) -> Result<u64, Fault> {
-    key.try_into().map(u64::from_be_bytes).map_err(|_| bad(table))
+    key.try_into().map(u64::from_be_bytes).map_err(|_| damaged_key(table))
 }
 
 pub(crate) fn hold(id: HoldId) -> [u8; 16] {
@@ -274,10 +274,10 @@ pub(crate) fn after(key: &[u8]) -> Vec<u8> {
 }
 
 fn split_u64(key: &[u8], table: Table) -> Result<(u64, &[u8]), Fault> {
-    let (number, rest) = key.split_first_chunk::<8>().ok_or_else(|| bad(table))?;
+    let (number, rest) = key.split_first_chunk::<8>().ok_or_else(|| damaged_key(table))?;
     Ok((u64::from_be_bytes(*number), rest))
 }
 
-fn bad(table: Table) -> Fault {
+fn damaged_key(table: Table) -> Fault {
     Fault(format!("a key in the table {} is damaged", table.name()))
 }

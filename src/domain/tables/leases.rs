@@ -1,6 +1,6 @@
 //! `Leases` and `RangeLocks`.
 
-use super::{Ending, delete_expiry, keys, put_expiry, read, schema, stretch, write};
+use super::{ExpiryTarget, delete_expiry, keys, put_expiry, read, scan_prefix, schema, write};
 use crate::rows::{Lease, RangeLock, RangeLocks};
 use crate::{ClusterTime, Fault, FileId, ReadStore, Schema, Store, Table, UserId};
 
@@ -16,18 +16,18 @@ pub(crate) fn lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Opti
 }
 
 pub(crate) fn count_leases(store: &dyn ReadStore, user: UserId) -> Result<usize, Fault> {
-    Ok(stretch(store, Table::Leases, &keys::user(user), &[], MAX_LEASES)?.len())
+    Ok(scan_prefix(store, Table::Leases, &keys::user(user), &[], MAX_LEASES)?.len())
 }
 
 pub(crate) fn put_lease(store: &mut dyn Store, user: UserId, id: u64, lease: &Lease) -> Result<(), Fault> {
     write(store, Table::Leases, &keys::pair(user.0, id), lease)?;
-    put_expiry(store, lease.expires_at, &Ending::Lease(user, id))
+    put_expiry(store, lease.expires_at, &ExpiryTarget::Lease(user, id))
 }
 
 /// Ends a lease, if it exists, and deletes its locks. If their rows are large, `Expire` continues right after `now`.
 pub(crate) fn delete_lease(store: &mut dyn Store, user: UserId, id: u64, now: ClusterTime) -> Result<(), Fault> {
     let Some(mut lease) = lease(store, user, id)? else { return Ok(()) };
-    delete_expiry(store, lease.expires_at, &Ending::Lease(user, id))?;
+    delete_expiry(store, lease.expires_at, &ExpiryTarget::Lease(user, id))?;
     let mut rewritten = 0;
     while let Some(file) = lease.files.pop() {
         let mut locks = range_locks(store, file)?;

@@ -43,13 +43,14 @@ fn add_reading(store: &mut dyn Store, mut steps: ClockSteps, now: ClusterTime, w
     if steps.note(now, wall) { write(store, Table::Meta, CLOCK, &steps) } else { Ok(()) }
 }
 
-/// As [`note_clock`], once the cluster has had lifecycle rules. Every command calls this, so that no version is written under a
-/// wrong clock that goes unrecorded.
+/// As [`note_clock`], once the cluster has had lifecycle rules. Every command calls this, so that no version is written
+/// under a wrong clock that goes unrecorded.
 pub(crate) fn follow_clock(store: &mut dyn Store, now: ClusterTime, wall: WallTime) -> Result<(), Fault> {
     read(store, Table::Meta, CLOCK)?.map_or(Ok(()), |steps| add_reading(store, steps, now, wall))
 }
 
-/// Follows a change of a bucket's rules: its pass starts again, and the dates of the rules refer to the clock as it is now.
+/// Follows a change of a bucket's rules: its pass starts again, and the dates of the rules refer to the clock as it is
+/// now.
 pub(crate) fn restart_lifecycle(
     store: &mut dyn Store,
     bucket: FileId,

@@ -1,4 +1,5 @@
-//! `LostBlobs`, which finds a written-off extent by its blob. `Placements` cannot, because the extent may have no replicas.
+//! `LostBlobs`, which finds a written-off extent by its blob. `Placements` cannot, because the extent may have no
+//! replicas.
 
 use super::{read, write};
 use crate::{BlobId, ExtentAt, Fault, ReadStore, Store, Table};

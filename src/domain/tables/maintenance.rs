@@ -1,10 +1,10 @@
 //! `Garbage`, `Holds`, `Repairs` and `Sweeps`: the tables of background work.
 
-use super::keys::{self, Ending};
+use super::keys::{self, ExpiryTarget};
 use super::meta::note_repair;
-use super::{delete_expiry, put_expiry, read, stretch, write};
+use super::{delete_expiry, put_expiry, read, scan_prefix, write};
 use crate::record::Record;
-use crate::rows::{Garbage, Hold, Repair, Sweep, SweepKind};
+use crate::rows::{GarbageHold, GarbageRow, QueuedRepair, Sweep, SweepKind};
 use crate::store::Row;
 use crate::{BlobId, ClusterTime, CopyAt, CopyId, ExtentAt, Fault, HoldId, ReadStore, ServerId, Store, Table};
 
@@ -13,7 +13,7 @@ pub(crate) fn garbage(
     server: ServerId,
     blob: BlobId,
     copy: CopyId,
-) -> Result<Option<Garbage>, Fault> {
+) -> Result<Option<GarbageRow>, Fault> {
     read(store, Table::Garbage, &keys::garbage(server, blob, copy))
 }
 
@@ -24,15 +24,16 @@ pub(crate) fn garbage_of(
     blob: BlobId,
     limit: usize,
 ) -> Result<Vec<CopyId>, Fault> {
-    let rows = stretch(store, Table::Garbage, &keys::placement(server, blob), &[], limit)?;
+    let rows = scan_prefix(store, Table::Garbage, &keys::placement(server, blob), &[], limit)?;
     rows.iter().map(|(key, _)| Ok(keys::read_garbage(key)?.2)).collect()
 }
 
-/// Whether a released copy of the blob may still be on the server. This is assumed if there are too many rows to examine.
+/// Whether a released copy of the blob may still be on the server. This is assumed if there are too many rows to
+/// examine.
 pub(crate) fn has_unerased_garbage(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<bool, Fault> {
     const MAX_EXAMINED: usize = 16;
-    let rows = stretch(store, Table::Garbage, &keys::placement(server, blob), &[], MAX_EXAMINED)?;
-    let rows = rows.iter().map(|(_, value)| Garbage::from_bytes(value)).collect::<Result<Vec<_>, _>>()?;
+    let rows = scan_prefix(store, Table::Garbage, &keys::placement(server, blob), &[], MAX_EXAMINED)?;
+    let rows = rows.iter().map(|(_, value)| GarbageRow::from_bytes(value)).collect::<Result<Vec<_>, _>>()?;
     Ok(rows.len() == MAX_EXAMINED || rows.iter().any(|row| row.deleted_at.is_none()))
 }
 
@@ -41,7 +42,7 @@ pub(crate) fn garbage_from(
     store: &dyn ReadStore,
     from: &[u8],
     limit: usize,
-) -> Result<Vec<(Vec<u8>, CopyAt, Garbage)>, Fault> {
+) -> Result<Vec<(Vec<u8>, CopyAt, GarbageRow)>, Fault> {
     store.scan(Table::Garbage, from, None, limit)?.into_iter().map(read_garbage).collect()
 }
 
@@ -51,8 +52,8 @@ pub(crate) fn garbage_at(
     server: ServerId,
     from: &[u8],
     limit: usize,
-) -> Result<Vec<(Vec<u8>, CopyAt, Garbage)>, Fault> {
-    stretch(store, Table::Garbage, &keys::server(server), from, limit)?.into_iter().map(read_garbage).collect()
+) -> Result<Vec<(Vec<u8>, CopyAt, GarbageRow)>, Fault> {
+    scan_prefix(store, Table::Garbage, &keys::server(server), from, limit)?.into_iter().map(read_garbage).collect()
 }
 
 /// At most `limit` garbage rows of one server, for the blobs after `after` up to and including `through`.
@@ -62,7 +63,7 @@ pub(crate) fn garbage_within(
     after: Option<BlobId>,
     through: Option<BlobId>,
     limit: usize,
-) -> Result<Vec<(CopyAt, Garbage)>, Fault> {
+) -> Result<Vec<(CopyAt, GarbageRow)>, Fault> {
     let last = CopyId(u128::MAX);
     let from = keys::garbage(server, after.unwrap_or(BlobId(0)), if after.is_some() { last } else { CopyId(0) });
     let end = keys::after(&keys::garbage(server, through.unwrap_or(BlobId(u128::MAX)), last));
@@ -70,9 +71,9 @@ pub(crate) fn garbage_within(
     rows.map(|row| row.map(|(_, copy, row)| (copy, row))).collect()
 }
 
-fn read_garbage((key, value): Row) -> Result<(Vec<u8>, CopyAt, Garbage), Fault> {
+fn read_garbage((key, value): Row) -> Result<(Vec<u8>, CopyAt, GarbageRow), Fault> {
     let (server_id, blob_id, copy_id) = keys::read_garbage(&key)?;
-    Ok((key, CopyAt { server_id, blob_id, copy_id }, Garbage::from_bytes(&value)?))
+    Ok((key, CopyAt { server_id, blob_id, copy_id }, GarbageRow::from_bytes(&value)?))
 }
 
 pub(crate) fn put_garbage(
@@ -80,13 +81,13 @@ pub(crate) fn put_garbage(
     server: ServerId,
     blob: BlobId,
     copy: CopyId,
-    row: &Garbage,
+    row: &GarbageRow,
 ) -> Result<(), Fault> {
     write(store, Table::Garbage, &keys::garbage(server, blob, copy), row)
 }
 
-/// Whether a garbage row without a copy id was overtaken by a record of the blob on that server. Such a row erases any copy
-/// that is unreadable at the time, which could now be the recorded one.
+/// Whether a garbage row without a copy id was overtaken by a record of the blob on that server. Such a row erases any
+/// copy that is unreadable at the time, which could now be the recorded one.
 pub(crate) fn is_garbage_obsolete(store: &dyn ReadStore, copy: CopyAt) -> Result<bool, Fault> {
     Ok(copy.copy_id == CopyId(0) && super::servers::placement(store, copy.server_id, copy.blob_id)?.is_some())
 }
@@ -95,19 +96,19 @@ pub(crate) fn delete_garbage(store: &mut dyn Store, server: ServerId, blob: Blob
     store.delete(Table::Garbage, &keys::garbage(server, blob, copy))
 }
 
-pub(crate) fn hold(store: &dyn ReadStore, id: HoldId) -> Result<Option<Hold>, Fault> {
+pub(crate) fn hold(store: &dyn ReadStore, id: HoldId) -> Result<Option<GarbageHold>, Fault> {
     read(store, Table::Holds, &keys::hold(id))
 }
 
 /// The number of holds, counted up to `limit`.
-pub(crate) fn holds(store: &dyn ReadStore, limit: usize) -> Result<usize, Fault> {
+pub(crate) fn count_holds(store: &dyn ReadStore, limit: usize) -> Result<usize, Fault> {
     Ok(store.scan(Table::Holds, &[], None, limit)?.len())
 }
 
 /// Holds are few: there is one per running backup.
-fn all_holds(store: &dyn ReadStore) -> Result<Vec<Hold>, Fault> {
+fn all_holds(store: &dyn ReadStore) -> Result<Vec<GarbageHold>, Fault> {
     let rows = store.scan(Table::Holds, &[], None, MAX_HOLDS_READ)?;
-    rows.iter().map(|(_, value)| Hold::from_bytes(value)).collect()
+    rows.iter().map(|(_, value)| GarbageHold::from_bytes(value)).collect()
 }
 
 /// When the oldest hold began.
@@ -120,14 +121,14 @@ pub(crate) fn last_hold_ends(store: &dyn ReadStore) -> Result<Option<ClusterTime
     Ok(all_holds(store)?.iter().map(|hold| hold.expires_at).max())
 }
 
-pub(crate) fn put_hold(store: &mut dyn Store, id: HoldId, hold: &Hold) -> Result<(), Fault> {
+pub(crate) fn put_hold(store: &mut dyn Store, id: HoldId, hold: &GarbageHold) -> Result<(), Fault> {
     write(store, Table::Holds, &keys::hold(id), hold)?;
-    put_expiry(store, hold.expires_at, &Ending::Hold(id))
+    put_expiry(store, hold.expires_at, &ExpiryTarget::Hold(id))
 }
 
-pub(crate) fn delete_hold(store: &mut dyn Store, id: HoldId, hold: &Hold) -> Result<(), Fault> {
+pub(crate) fn delete_hold(store: &mut dyn Store, id: HoldId, hold: &GarbageHold) -> Result<(), Fault> {
     store.delete(Table::Holds, &keys::hold(id))?;
-    delete_expiry(store, hold.expires_at, &Ending::Hold(id))
+    delete_expiry(store, hold.expires_at, &ExpiryTarget::Hold(id))
 }
 
 const MAX_HOLDS_READ: usize = 1_000;
@@ -140,13 +141,13 @@ fn repair_key(copies: u32, at: ExtentAt) -> Vec<u8> {
     keys::repair(u8::try_from(copies).unwrap_or(MAX_COPIES).min(MAX_COPIES), at)
 }
 
-pub(crate) fn put_repair(store: &mut dyn Store, copies: u32, at: ExtentAt, repair: &Repair) -> Result<(), Fault> {
+pub(crate) fn put_repair(store: &mut dyn Store, copies: u32, at: ExtentAt, repair: &QueuedRepair) -> Result<(), Fault> {
     note_repair(store, repair.since)?;
     write(store, Table::Repairs, &repair_key(copies, at), repair)
 }
 
 /// An extent's queued repair. `copies` is the priority stored in `Extent::owed`.
-pub(crate) fn repair(store: &dyn ReadStore, copies: u32, at: ExtentAt) -> Result<Option<Repair>, Fault> {
+pub(crate) fn repair(store: &dyn ReadStore, copies: u32, at: ExtentAt) -> Result<Option<QueuedRepair>, Fault> {
     read(store, Table::Repairs, &repair_key(copies, at))
 }
 
@@ -159,12 +160,12 @@ pub(crate) fn repairs_from(
     store: &dyn ReadStore,
     from: &[u8],
     limit: usize,
-) -> Result<Vec<(Vec<u8>, ExtentAt, Repair)>, Fault> {
+) -> Result<Vec<(Vec<u8>, ExtentAt, QueuedRepair)>, Fault> {
     let rows = store.scan(Table::Repairs, from, None, limit)?;
     rows.into_iter()
         .map(|(key, value)| {
             let at = keys::read_extent(key.get(1..).unwrap_or_default(), Table::Repairs)?;
-            Ok((key, at, Repair::from_bytes(&value)?))
+            Ok((key, at, QueuedRepair::from_bytes(&value)?))
         })
         .collect()
 }

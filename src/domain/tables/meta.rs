@@ -1,22 +1,22 @@
 //! `Meta`, `Policy`, `Operations` and `Expiries`.
 
-use super::keys::{self, Class, Ending};
+use super::keys::{self, ExpiryClass, ExpiryTarget};
 use super::{read, write};
 use crate::record::Schema;
-use crate::rows::{ClusterInfo, Cursor, Done, Nothing, Number, Restore};
-use crate::stop::{Stop, astray};
+use crate::rows::{ClusterInfo, CursorRow, EmptyRow, IdempotencyRecord, NumberRow, RestoreProgress};
+use crate::rule_error::{RuleError, inconsistent};
 use crate::terms::Policy;
 use crate::{ClusterTime, Fault, Fence, ReadStore, Store, Table, UserId};
 
 /// A counter that allocates ids. Its row holds the next id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Counter {
+pub(crate) enum IdCounter {
     File,
     User,
     Server,
 }
 
-impl Counter {
+impl IdCounter {
     fn key(self) -> &'static [u8] {
         match self {
             Self::File => keys::meta::NEXT_FILE_ID,
@@ -44,20 +44,20 @@ impl Counter {
 
     /// # Errors
     /// When the ids are exhausted. An id is never reused.
-    pub(crate) fn take(self, store: &mut dyn Store) -> Result<u64, Stop> {
+    pub(crate) fn take(self, store: &mut dyn Store) -> Result<u64, RuleError> {
         let id = self.peek(store)?;
-        let next = id.checked_add(1).ok_or_else(|| astray("no ids are left"))?;
+        let next = id.checked_add(1).ok_or_else(|| inconsistent("no ids are left"))?;
         put_number(store, self.key(), next)?;
         Ok(id)
     }
 }
 
 fn number(store: &dyn ReadStore, key: &[u8]) -> Result<Option<u64>, Fault> {
-    Ok(read::<Number>(store, Table::Meta, key)?.map(|number| number.0))
+    Ok(read::<NumberRow>(store, Table::Meta, key)?.map(|number| number.0))
 }
 
 fn put_number(store: &mut dyn Store, key: &[u8], value: u64) -> Result<(), Fault> {
-    write(store, Table::Meta, key, &Number(value))
+    write(store, Table::Meta, key, &NumberRow(value))
 }
 
 /// `None` before bootstrap.
@@ -92,8 +92,8 @@ pub(crate) fn last_fence(store: &dyn ReadStore) -> Result<Fence, Fault> {
 
 /// # Errors
 /// When the fences are exhausted.
-pub(crate) fn take_fence(store: &mut dyn Store) -> Result<Fence, Stop> {
-    let fence = Fence(last_fence(store)?.0.checked_add(1).ok_or_else(|| astray("no fencing numbers are left"))?);
+pub(crate) fn take_fence(store: &mut dyn Store) -> Result<Fence, RuleError> {
+    let fence = Fence(last_fence(store)?.0.checked_add(1).ok_or_else(|| inconsistent("no fencing numbers are left"))?);
     put_number(store, keys::meta::FENCE, fence.0)?;
     Ok(fence)
 }
@@ -114,11 +114,11 @@ pub(crate) fn note_loss(store: &mut dyn Store) -> Result<(), Fault> {
     put_number(store, keys::meta::LOSSES, losses.saturating_add(1))
 }
 
-pub(crate) fn restore(store: &dyn ReadStore) -> Result<Option<Restore>, Fault> {
+pub(crate) fn restore(store: &dyn ReadStore) -> Result<Option<RestoreProgress>, Fault> {
     read(store, Table::Meta, keys::meta::RESTORE)
 }
 
-pub(crate) fn put_restore(store: &mut dyn Store, restore: &Restore) -> Result<(), Fault> {
+pub(crate) fn put_restore(store: &mut dyn Store, restore: &RestoreProgress) -> Result<(), Fault> {
     write(store, Table::Meta, keys::meta::RESTORE, restore)
 }
 
@@ -137,32 +137,37 @@ pub(super) fn note_repair(store: &mut dyn Store, since: ClusterTime) -> Result<(
 
 /// The cluster's policy, or the defaults before bootstrap.
 pub(crate) fn policy(store: &dyn ReadStore) -> Result<Policy, Fault> {
-    Ok(known_policy(store)?.unwrap_or_default())
+    Ok(stored_policy(store)?.unwrap_or_default())
 }
 
 /// `None` before bootstrap.
-pub(crate) fn known_policy(store: &dyn ReadStore) -> Result<Option<Policy>, Fault> {
-    let policy: Option<Policy> = read(store, Table::Policy, keys::ONLY)?;
+pub(crate) fn stored_policy(store: &dyn ReadStore) -> Result<Option<Policy>, Fault> {
+    let policy: Option<Policy> = read(store, Table::Policy, keys::SINGLETON)?;
     // A policy that predates extents or parts stores 0 for their sizes.
-    let or = |said: u64, usual| if said == 0 { usual } else { said };
-    let usual = Policy::default();
+    let or = |stored: u64, default| if stored == 0 { default } else { stored };
+    let default = Policy::default();
     Ok(policy.map(|policy| Policy {
-        extent_bytes: or(policy.extent_bytes, usual.extent_bytes),
-        part_min_bytes: or(policy.part_min_bytes, usual.part_min_bytes),
+        extent_bytes: or(policy.extent_bytes, default.extent_bytes),
+        part_min_bytes: or(policy.part_min_bytes, default.part_min_bytes),
         ..policy
     }))
 }
 
 pub(crate) fn put_policy(store: &mut dyn Store, policy: &Policy) -> Result<(), Fault> {
-    write(store, Table::Policy, keys::ONLY, policy)
+    write(store, Table::Policy, keys::SINGLETON, policy)
 }
 
-pub(crate) fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option<Done>, Fault> {
+pub(crate) fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option<IdempotencyRecord>, Fault> {
     read(store, Table::Operations, &keys::operation(user, id))
 }
 
-pub(crate) fn put_operation(store: &mut dyn Store, user: UserId, id: &str, done: &Done) -> Result<(), Fault> {
-    write(store, Table::Operations, &keys::operation(user, id), done)
+pub(crate) fn put_operation(
+    store: &mut dyn Store,
+    user: UserId,
+    id: &str,
+    record: &IdempotencyRecord,
+) -> Result<(), Fault> {
+    write(store, Table::Operations, &keys::operation(user, id), record)
 }
 
 /// The idempotency record of a node-generated key that expires at `until`.
@@ -171,20 +176,25 @@ pub(crate) fn retry(
     until: ClusterTime,
     user: UserId,
     id: String,
-) -> Result<Option<Done>, Fault> {
-    read(store, Table::Expiries, &keys::expiry(until, &Ending::Retry(user, id)))
+) -> Result<Option<IdempotencyRecord>, Fault> {
+    read(store, Table::Expiries, &keys::expiry(until, &ExpiryTarget::Retry(user, id)))
 }
 
-pub(crate) fn put_retry(store: &mut dyn Store, user: UserId, id: String, done: &Done) -> Result<(), Fault> {
-    write(store, Table::Expiries, &keys::expiry(done.expires_at, &Ending::Retry(user, id)), done)
+pub(crate) fn put_retry(
+    store: &mut dyn Store,
+    user: UserId,
+    id: String,
+    record: &IdempotencyRecord,
+) -> Result<(), Fault> {
+    write(store, Table::Expiries, &keys::expiry(record.expires_at, &ExpiryTarget::Retry(user, id)), record)
 }
 
-pub(crate) fn put_expiry(store: &mut dyn Store, at: ClusterTime, ending: &Ending) -> Result<(), Fault> {
-    write(store, Table::Expiries, &keys::expiry(at, ending), &Nothing {})
+pub(crate) fn put_expiry(store: &mut dyn Store, at: ClusterTime, target: &ExpiryTarget) -> Result<(), Fault> {
+    write(store, Table::Expiries, &keys::expiry(at, target), &EmptyRow {})
 }
 
-pub(crate) fn delete_expiry(store: &mut dyn Store, at: ClusterTime, ending: &Ending) -> Result<(), Fault> {
-    store.delete(Table::Expiries, &keys::expiry(at, ending))
+pub(crate) fn delete_expiry(store: &mut dyn Store, at: ClusterTime, target: &ExpiryTarget) -> Result<(), Fault> {
+    store.delete(Table::Expiries, &keys::expiry(at, target))
 }
 
 /// The keys of at most `limit` expiries of a class that are due at `now`, the oldest first.
@@ -193,7 +203,7 @@ pub(crate) fn delete_expiry(store: &mut dyn Store, at: ClusterTime, ending: &End
 /// No key is ever inserted before that cursor, because an expiry is always later than the command that creates it.
 pub(crate) fn due_expiries(
     store: &dyn ReadStore,
-    class: Class,
+    class: ExpiryClass,
     now: ClusterTime,
     limit: usize,
 ) -> Result<Vec<Vec<u8>>, Fault> {
@@ -206,33 +216,33 @@ pub(crate) fn due_expiries(
 }
 
 /// The earliest expiry time in a class.
-pub(crate) fn next_expiry(store: &dyn ReadStore, class: Class) -> Result<Option<ClusterTime>, Fault> {
+pub(crate) fn next_expiry(store: &dyn ReadStore, class: ExpiryClass) -> Result<Option<ClusterTime>, Fault> {
     let from = unexpired_from(store, class)?;
     let rows = store.scan(Table::Expiries, &from, Some(&keys::expiries_end(class)), 1)?;
     rows.first().map(|(key, _)| Ok(keys::read_expiry(key)?.0)).transpose()
 }
 
-fn unexpired_from(store: &dyn ReadStore, class: Class) -> Result<Vec<u8>, Fault> {
-    let mark = expired_through(store, class)?;
-    Ok(mark.map_or_else(|| keys::expiries(class, ClusterTime(0)).to_vec(), |mark| keys::after(&mark)))
+fn unexpired_from(store: &dyn ReadStore, class: ExpiryClass) -> Result<Vec<u8>, Fault> {
+    let cursor = expired_through(store, class)?;
+    Ok(cursor.map_or_else(|| keys::expiries(class, ClusterTime(0)).to_vec(), |cursor| keys::after(&cursor)))
 }
 
-pub(crate) fn expired_through(store: &dyn ReadStore, class: Class) -> Result<Option<Vec<u8>>, Fault> {
-    Ok(read::<Cursor>(store, Table::Meta, class.mark())?.map(|mark| mark.0))
+pub(crate) fn expired_through(store: &dyn ReadStore, class: ExpiryClass) -> Result<Option<Vec<u8>>, Fault> {
+    Ok(read::<CursorRow>(store, Table::Meta, class.cursor_key())?.map(|cursor| cursor.0))
 }
 
-pub(crate) fn put_expired_through(store: &mut dyn Store, class: Class, key: Vec<u8>) -> Result<(), Fault> {
-    write(store, Table::Meta, class.mark(), &Cursor(key))
+pub(crate) fn put_expired_through(store: &mut dyn Store, class: ExpiryClass, key: Vec<u8>) -> Result<(), Fault> {
+    write(store, Table::Meta, class.cursor_key(), &CursorRow(key))
 }
 
 /// The position of `Reap`, as a key of `Names`.
 pub(crate) fn reaped_through(store: &dyn ReadStore) -> Result<Option<Vec<u8>>, Fault> {
-    Ok(read::<Cursor>(store, Table::Meta, keys::meta::REAPED_THROUGH)?.map(|mark| mark.0))
+    Ok(read::<CursorRow>(store, Table::Meta, keys::meta::REAPED_THROUGH)?.map(|cursor| cursor.0))
 }
 
 pub(crate) fn put_reaped_through(store: &mut dyn Store, key: Option<Vec<u8>>) -> Result<(), Fault> {
     match key {
-        Some(key) => write(store, Table::Meta, keys::meta::REAPED_THROUGH, &Cursor(key)),
+        Some(key) => write(store, Table::Meta, keys::meta::REAPED_THROUGH, &CursorRow(key)),
         None => store.delete(Table::Meta, keys::meta::REAPED_THROUGH),
     }
 }

@@ -14,7 +14,6 @@ mod maintenance;
 mod member_keys;
 mod meta;
 mod parts;
-mod people;
 mod properties;
 mod retention;
 mod secrets;
@@ -22,15 +21,16 @@ mod servers;
 mod slices;
 mod tree;
 mod uploads;
+mod users;
 mod versions;
 
 pub(crate) use accounts::*;
 pub(crate) use buckets::*;
-pub(crate) use children::{is_filled, number_of_children, number_of_subdirectories};
+pub(crate) use children::{leads_to_file, number_of_children, number_of_subdirectories};
 pub(crate) use contents::*;
 pub(crate) use feeds::*;
 pub(crate) use groups::*;
-pub(crate) use keys::{Class, Ending};
+pub(crate) use keys::{ExpiryClass, ExpiryTarget};
 pub(crate) use leases::*;
 pub(crate) use lifecycle::*;
 pub(crate) use lost::*;
@@ -38,7 +38,6 @@ pub(crate) use maintenance::*;
 pub(crate) use member_keys::*;
 pub(crate) use meta::*;
 pub(crate) use parts::*;
-pub(crate) use people::*;
 pub(crate) use properties::*;
 pub(crate) use retention::*;
 pub(crate) use secrets::*;
@@ -46,6 +45,7 @@ pub(crate) use servers::*;
 pub(crate) use slices::*;
 pub(crate) use tree::*;
 pub(crate) use uploads::*;
+pub(crate) use users::*;
 pub(crate) use versions::*;
 
 use super::record::Record;
@@ -61,7 +61,7 @@ fn write<R: Record>(store: &mut dyn Store, table: Table, key: &[u8], row: &R) ->
 }
 
 /// At most `limit` keys that start with `prefix`, from `from` on, with their values.
-fn stretch(
+fn scan_prefix(
     store: &dyn ReadStore,
     table: Table,
     prefix: &[u8],

@@ -1,10 +1,10 @@
 //! `Parts` and `Pieces`.
 
 use super::contents::start_of;
-use super::{content, extent, keys, read, slices_in, stretch, write};
+use super::{content, extent, keys, read, scan_prefix, slices_in, write};
 use crate::record::Record;
-use crate::rows::{Content, Extent, Layout, Part, Piece};
-use crate::stop::settle;
+use crate::rows::{Content, ContentLayout, Extent, Part, Piece};
+use crate::rule_error::split_rejection;
 use crate::{ContentId, ExtentAt, Fault, ReadStore, Store, Table};
 
 pub(crate) fn part(store: &dyn ReadStore, upload: ContentId, number: u32) -> Result<Option<Part>, Fault> {
@@ -27,7 +27,7 @@ pub(crate) fn parts_after(
     limit: usize,
 ) -> Result<Vec<(u32, Part)>, Fault> {
     let from = keys::part(upload, after.saturating_add(1));
-    let rows = stretch(store, Table::Parts, &keys::content(upload), &from, limit)?;
+    let rows = scan_prefix(store, Table::Parts, &keys::content(upload), &from, limit)?;
     rows.iter().map(|(key, value)| Ok((keys::read_part(key)?.1, Part::from_bytes(value)?))).collect()
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn pieces_of(
     limit: usize,
 ) -> Result<Vec<(ExtentAt, Piece)>, Fault> {
     let from = keys::extent(ExtentAt { content_id: id, offset });
-    let rows = stretch(store, Table::Pieces, &keys::content(id), &from, limit)?;
+    let rows = scan_prefix(store, Table::Pieces, &keys::content(id), &from, limit)?;
     rows.iter().map(|(key, value)| Ok((keys::read_extent(key, Table::Pieces)?, Piece::from_bytes(value)?))).collect()
 }
 
@@ -66,14 +66,14 @@ pub(crate) fn pieces_from(store: &dyn ReadStore, at: ExtentAt, limit: usize) -> 
 /// The first extent of a content, or of the first source of a patched content.
 pub(crate) fn first_extent(store: &dyn ReadStore, id: ContentId, content: &Content) -> Result<Option<Extent>, Fault> {
     match &content.layout {
-        Layout::One(extent) => Ok(Some(extent.clone())),
-        Layout::Many(_) => extent(store, id.start()),
-        Layout::Pieces(_) => match pieces_of(store, id, 0, 1)?.first() {
+        ContentLayout::One(extent) => Ok(Some(extent.clone())),
+        ContentLayout::Many(_) => extent(store, id.start()),
+        ContentLayout::Pieces(_) => match pieces_of(store, id, 0, 1)?.first() {
             Some((_, piece)) => extent(store, piece.content_id.start()),
             None => Ok(None),
         },
-        Layout::Slices(root) => {
-            let slices = settle(slices_in(store, root, &(0..root.size), 1))?.unwrap_or_default();
+        ContentLayout::Slices(root) => {
+            let slices = split_rejection(slices_in(store, root, &(0..root.size), 1))?.unwrap_or_default();
             let Some(id) = slices.first().map(|first| first.content_id) else { return Ok(None) };
             let source = super::content(store, id)?.filter(|source| !source.is_patched());
             source.map_or(Ok(None), |source| first_extent(store, id, &source))
@@ -82,8 +82,8 @@ pub(crate) fn first_extent(store: &dyn ReadStore, id: ContentId, content: &Conte
 }
 
 /// Whether a content is complete and referenced: it is not open, dead, or a part of an unfinished upload.
-pub(crate) fn is_kept(store: &dyn ReadStore, whole: &Content) -> Result<bool, Fault> {
+pub(crate) fn is_committed(store: &dyn ReadStore, row: &Content) -> Result<bool, Fault> {
     use crate::rows::ContentState::Sealed;
     let sealed = |id| Ok::<_, Fault>(content(store, id)?.is_some_and(|content| content.state == Sealed));
-    Ok(whole.state == Sealed && whole.part_of.map_or(Ok(true), sealed)?)
+    Ok(row.state == Sealed && row.part_of.map_or(Ok(true), sealed)?)
 }

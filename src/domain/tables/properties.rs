@@ -1,6 +1,6 @@
 //! `Properties`.
 
-use super::{keys, read, stretch, write};
+use super::{keys, read, scan_prefix, write};
 use crate::record::Record;
 use crate::rows::{Property, PropertyRow};
 use crate::{Fault, FileId, ReadStore, Store, Table};
@@ -22,7 +22,7 @@ pub(crate) fn delete_property(store: &mut dyn Store, file: FileId, name: &str) -
 
 /// An entry's properties, sorted by name; at most `MAX_PROPERTIES + 1`.
 pub(crate) fn properties(store: &dyn ReadStore, file: FileId) -> Result<Vec<Property>, Fault> {
-    let rows = stretch(store, Table::Properties, &keys::entry(file), &[], MAX_PROPERTIES + 1)?;
+    let rows = scan_prefix(store, Table::Properties, &keys::entry(file), &[], MAX_PROPERTIES + 1)?;
     rows.iter()
         .map(|(key, value)| {
             Ok(Property { name: keys::read_property(key)?.1, value: PropertyRow::from_bytes(value)?.0 })

@@ -28,9 +28,9 @@ pub(crate) fn put_retention(store: &mut dyn Store, directory: FileId, row: &Rete
 /// Removes a directory's retention settings, and returns whether it had any.
 pub(crate) fn delete_retention(store: &mut dyn Store, directory: FileId) -> Result<bool, Fault> {
     // Most directories have no row, and an unconditional delete would still write a tombstone.
-    let had = retention(store, directory)?.is_some();
-    if had {
+    let existed = retention(store, directory)?.is_some();
+    if existed {
         store.delete(Table::Retention, &keys::entry(directory))?;
     }
-    Ok(had)
+    Ok(existed)
 }

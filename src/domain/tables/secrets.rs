@@ -1,7 +1,7 @@
 //! The rows of `Meta` about secrets.
 
 use super::{keys, read, write};
-use crate::rows::{Rotation, WrappedKey};
+use crate::rows::{SecretRotation, WrappedKey};
 use crate::{Fault, ReadStore, Store, Table, UserId};
 
 /// `None` in a new cluster.
@@ -14,11 +14,11 @@ pub(crate) fn put_data_key(store: &mut dyn Store, key: &WrappedKey) -> Result<()
 }
 
 /// The rotation of the cluster secret that is in progress, if any.
-pub(crate) fn rotation(store: &dyn ReadStore) -> Result<Option<Rotation>, Fault> {
+pub(crate) fn rotation(store: &dyn ReadStore) -> Result<Option<SecretRotation>, Fault> {
     read(store, Table::Meta, keys::meta::ROTATION)
 }
 
-pub(crate) fn put_rotation(store: &mut dyn Store, rotation: Option<&Rotation>) -> Result<(), Fault> {
+pub(crate) fn put_rotation(store: &mut dyn Store, rotation: Option<&SecretRotation>) -> Result<(), Fault> {
     match rotation {
         Some(rotation) => write(store, Table::Meta, keys::meta::ROTATION, rotation),
         None => store.delete(Table::Meta, keys::meta::ROTATION),

@@ -1,9 +1,9 @@
 //! `Servers`, `Ring` and `Placements`.
 
 use super::keys;
-use super::{read, stretch, write};
+use super::{read, scan_prefix, write};
 use crate::record::Record;
-use crate::rows::{Number, Placement, RingOrder, Server};
+use crate::rows::{NumberRow, Placement, RingOrder, Server};
 use crate::{BlobId, Fault, ReadStore, ServerId, Store, Table};
 
 /// Maximum file servers in a cluster, including those that are down. The list is always read in full.
@@ -21,18 +21,18 @@ pub(crate) fn servers(store: &dyn ReadStore) -> Result<Vec<Server>, Fault> {
 
 /// The number of servers that can take new files. They are counted if no count is stored yet.
 pub(crate) fn eligible(store: &dyn ReadStore) -> Result<u64, Fault> {
-    match kept_eligible(store)? {
+    match stored_eligible(store)? {
         Some(count) => Ok(count),
         None => Ok(servers(store)?.iter().filter(|server| server.is_eligible()).count() as u64),
     }
 }
 
-pub(crate) fn kept_eligible(store: &dyn ReadStore) -> Result<Option<u64>, Fault> {
-    Ok(read::<Number>(store, Table::Meta, keys::meta::ELIGIBLE)?.map(|count| count.0))
+pub(crate) fn stored_eligible(store: &dyn ReadStore) -> Result<Option<u64>, Fault> {
+    Ok(read::<NumberRow>(store, Table::Meta, keys::meta::ELIGIBLE)?.map(|count| count.0))
 }
 
 pub(crate) fn put_eligible(store: &mut dyn Store, count: u64) -> Result<(), Fault> {
-    write(store, Table::Meta, keys::meta::ELIGIBLE, &Number(count))
+    write(store, Table::Meta, keys::meta::ELIGIBLE, &NumberRow(count))
 }
 
 /// Deletes a server. The caller must ensure that nothing references it.
@@ -49,11 +49,11 @@ pub(crate) fn put_server(store: &mut dyn Store, server: &Server) -> Result<(), F
 /// One row holds the whole order, since it has at most a thousand ids that are always read together. With a row per
 /// position, every removal would renumber the later rows, or leave gaps that a successor lookup must skip.
 pub(crate) fn ring(store: &dyn ReadStore) -> Result<Vec<ServerId>, Fault> {
-    Ok(read::<RingOrder>(store, Table::Ring, keys::ONLY)?.unwrap_or_default().0)
+    Ok(read::<RingOrder>(store, Table::Ring, keys::SINGLETON)?.unwrap_or_default().0)
 }
 
 pub(crate) fn put_ring(store: &mut dyn Store, order: Vec<ServerId>) -> Result<(), Fault> {
-    write(store, Table::Ring, keys::ONLY, &RingOrder(order))
+    write(store, Table::Ring, keys::SINGLETON, &RingOrder(order))
 }
 
 pub(crate) fn placement(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<Option<Placement>, Fault> {
@@ -81,7 +81,7 @@ pub(crate) fn placements_after(
     limit: usize,
 ) -> Result<Vec<(BlobId, Placement)>, Fault> {
     let from = after.map(|blob| keys::after(&keys::placement(server, blob))).unwrap_or_default();
-    let rows = stretch(store, Table::Placements, &keys::server(server), &from, limit)?;
+    let rows = scan_prefix(store, Table::Placements, &keys::server(server), &from, limit)?;
     rows.iter().map(|(key, value)| Ok((keys::read_placement(key)?.1, Placement::from_bytes(value)?))).collect()
 }
 

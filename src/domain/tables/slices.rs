@@ -2,40 +2,40 @@
 
 use std::ops::Range;
 
-use super::{Ending, delete_expiry, keys, known_content, put_expiry, read, stretch, write};
+use super::{ExpiryTarget, delete_expiry, keys, put_expiry, read, require_content, scan_prefix, write};
 use crate::record::Record;
-use crate::rows::{Content, Draft, Layout, PatchedFile, Slice, Slices};
-use crate::stop::{Stop, astray};
+use crate::rows::{Content, ContentLayout, Draft, PatchedFile, Slice, SliceNode};
+use crate::rule_error::{RuleError, inconsistent};
 use crate::{ContentId, Fault, FileId, ReadStore, Store, Table, UserId};
 
 /// Maximum drafts per user.
 pub(crate) const MAX_DRAFTS: usize = 512;
 
 /// Any content as the root of a tree: an unpatched one is a single slice of itself.
-pub(crate) fn as_tree(id: ContentId, content: Content) -> Slices {
+pub(crate) fn as_tree(id: ContentId, content: Content) -> SliceNode {
     let size = content.size();
-    if let Layout::Slices(root) = content.layout {
+    if let ContentLayout::Slices(root) = content.layout {
         return root;
     }
     let whole = Slice { offset: 0, length: size, content_id: id, from: 0 };
-    Slices { size, level: 1, slices: if size > 0 { vec![whole] } else { Vec::new() } }
+    SliceNode { size, level: 1, slices: if size > 0 { vec![whole] } else { Vec::new() } }
 }
 
 /// A node that its parent refers to. A missing node must not read as a hole.
-pub(crate) fn tree_node(store: &dyn ReadStore, id: ContentId, level: u32) -> Result<Slices, Stop> {
-    match known_content(store, id)?.layout {
-        Layout::Slices(node) if node.level == level => Ok(node),
-        _ => Err(astray(format!("content {id} is not a node of level {level}"))),
+pub(crate) fn tree_node(store: &dyn ReadStore, id: ContentId, level: u32) -> Result<SliceNode, RuleError> {
+    match require_content(store, id)?.layout {
+        ContentLayout::Slices(node) if node.level == level => Ok(node),
+        _ => Err(inconsistent(format!("content {id} is not a node of level {level}"))),
     }
 }
 
 /// The first `limit` data slices below a node that overlap `range`, cut to that range.
 pub(crate) fn slices_in(
     store: &dyn ReadStore,
-    node: &Slices,
+    node: &SliceNode,
     range: &Range<u64>,
     limit: usize,
-) -> Result<Vec<Slice>, Stop> {
+) -> Result<Vec<Slice>, RuleError> {
     let mut found = Vec::new();
     for slice in node.slices.iter().filter_map(|slice| slice.within(range.clone())) {
         if found.len() >= limit {
@@ -64,16 +64,16 @@ pub(crate) fn draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Opti
 }
 
 pub(crate) fn drafts_of(store: &dyn ReadStore, user: UserId) -> Result<Vec<Draft>, Fault> {
-    let rows = stretch(store, Table::Drafts, &keys::user(user), &[], MAX_DRAFTS)?;
+    let rows = scan_prefix(store, Table::Drafts, &keys::user(user), &[], MAX_DRAFTS)?;
     rows.iter().map(|(_, value)| Draft::from_bytes(value)).collect()
 }
 
 pub(crate) fn put_draft(store: &mut dyn Store, user: UserId, id: u64, draft: &Draft) -> Result<(), Fault> {
     write(store, Table::Drafts, &keys::pair(user.0, id), draft)?;
-    put_expiry(store, draft.expires_at, &Ending::Draft(user, id))
+    put_expiry(store, draft.expires_at, &ExpiryTarget::Draft(user, id))
 }
 
 pub(crate) fn delete_draft(store: &mut dyn Store, user: UserId, id: u64, draft: &Draft) -> Result<(), Fault> {
     store.delete(Table::Drafts, &keys::pair(user.0, id))?;
-    delete_expiry(store, draft.expires_at, &Ending::Draft(user, id))
+    delete_expiry(store, draft.expires_at, &ExpiryTarget::Draft(user, id))
 }

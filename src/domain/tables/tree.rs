@@ -2,11 +2,11 @@
 
 pub(crate) use super::children::{deleted_key, name_key};
 
-use super::children::{come, go};
+use super::children::{add_child, remove_child};
 use super::{keys, number_of_children, read, write};
 use crate::record::Record;
-use crate::rows::{Cursor, Entry, NO_PARENT, Number};
-use crate::stop::{Stop, astray};
+use crate::rows::{CursorRow, Entry, NO_PARENT, NumberRow};
+use crate::rule_error::{RuleError, inconsistent};
 use crate::store::Row;
 use crate::{Fault, FileId, ReadStore, Store, Table};
 
@@ -18,8 +18,8 @@ pub(crate) fn entry(store: &dyn ReadStore, id: FileId) -> Result<Option<Entry>, 
 }
 
 /// An entry that another row references. A missing row means that the index is inconsistent.
-pub(crate) fn known_entry(store: &dyn ReadStore, id: FileId) -> Result<Entry, Stop> {
-    entry(store, id)?.ok_or_else(|| astray(format!("entry {id} is referenced but missing")))
+pub(crate) fn require_entry(store: &dyn ReadStore, id: FileId) -> Result<Entry, RuleError> {
+    entry(store, id)?.ok_or_else(|| inconsistent(format!("entry {id} is referenced but missing")))
 }
 
 /// Changes an entry's row and no other.
@@ -30,14 +30,14 @@ pub(crate) fn put_entry(store: &mut dyn Store, entry: &Entry) -> Result<(), Faul
 /// Writes a new or unlinked entry, and adds its name to its parent.
 pub(crate) fn link(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     if entry.parent != NO_PARENT {
-        come(store, entry)?;
+        add_child(store, entry)?;
     }
     put_entry(store, entry)
 }
 
 /// Removes an entry's name from its parent. The entry's own row stays.
 pub(crate) fn unlink(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
-    go(store, entry)
+    remove_child(store, entry)
 }
 
 pub(crate) fn delete_entry(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
@@ -48,8 +48,8 @@ pub(crate) fn delete_entry(store: &mut dyn Store, entry: &Entry) -> Result<(), F
 pub(crate) fn child(store: &dyn ReadStore, parent: FileId, name: &str) -> Result<Option<FileId>, Fault> {
     let key = keys::name(parent, name);
     // Most names lead to files. The counts cost nothing extra, because creating a name reads them anyway.
-    let mut found = read::<Number>(store, Table::Names, &key)?;
-    if found.is_none() && number_of_children(store, parent)?.any_bare() {
+    let mut found = read::<NumberRow>(store, Table::Names, &key)?;
+    if found.is_none() && number_of_children(store, parent)?.any_without_files() {
         found = read(store, Table::Bare, &key)?;
     }
     Ok(found.map(|id| FileId(id.0)))
@@ -80,21 +80,21 @@ pub(crate) fn children_between(
         rows.sort_unstable();
         rows.truncate(limit);
     }
-    named(&rows)
+    decode_names(&rows)
 }
 
 /// As `children_between`, but only files and directories that have a file somewhere below them.
-pub(crate) fn filled_between(
+pub(crate) fn children_with_files_between(
     store: &dyn ReadStore,
     from: &[u8],
     to: Option<&[u8]>,
     limit: usize,
 ) -> Result<Vec<(String, FileId)>, Fault> {
-    named(&store.scan(Table::Names, from, to, limit)?)
+    decode_names(&store.scan(Table::Names, from, to, limit)?)
 }
 
-fn named(rows: &[Row]) -> Result<Vec<(String, FileId)>, Fault> {
-    rows.iter().map(|(key, value)| Ok((keys::read_name(key)?.1, FileId(Number::from_bytes(value)?.0)))).collect()
+fn decode_names(rows: &[Row]) -> Result<Vec<(String, FileId)>, Fault> {
+    rows.iter().map(|(key, value)| Ok((keys::read_name(key)?.1, FileId(NumberRow::from_bytes(value)?.0)))).collect()
 }
 
 /// Uses one point read, because a scan would have to skip the tombstones of deleted names.
@@ -116,7 +116,7 @@ pub(crate) fn deleted_child(
     if !has_deleted_children(store, parent)? {
         return Ok(None);
     }
-    let found = read::<Number>(store, Table::DeletedNames, &deleted_key(parent, name, is_directory))?;
+    let found = read::<NumberRow>(store, Table::DeletedNames, &deleted_key(parent, name, is_directory))?;
     Ok(found.map(|id| FileId(id.0)))
 }
 
@@ -127,10 +127,11 @@ pub(crate) fn deleted_between(
     to: Option<&[u8]>,
     limit: usize,
 ) -> Result<Vec<(String, FileId)>, Fault> {
-    named(&store.scan(Table::DeletedNames, from, to, limit)?)
+    decode_names(&store.scan(Table::DeletedNames, from, to, limit)?)
 }
 
-/// At most `limit` live and deleted children from the key `from` on, each with its [`name_key`], in the order of these keys.
+/// At most `limit` live and deleted children from the key `from` on, each with its [`name_key`], in the order of these
+/// keys.
 pub(crate) fn children_with_deleted(
     store: &dyn ReadStore,
     parent: FileId,
@@ -149,7 +150,7 @@ pub(crate) fn children_with_deleted(
 
 /// The path below `directory` at which its recursive delete stopped. Empty if the row is about another directory.
 pub(crate) fn marked_through(store: &dyn ReadStore, directory: FileId) -> Result<Vec<String>, Fault> {
-    let Some(Cursor(key)) = read(store, Table::Meta, MARKED_THROUGH)? else { return Ok(Vec::new()) };
+    let Some(CursorRow(key)) = read(store, Table::Meta, MARKED_THROUGH)? else { return Ok(Vec::new()) };
     let (id, path) = keys::read_name(&key)?;
     Ok(if id == directory { path.split('/').map(str::to_owned).collect() } else { Vec::new() })
 }
@@ -159,5 +160,5 @@ pub(crate) fn put_marked_through(store: &mut dyn Store, directory: FileId, path:
     if path.is_empty() {
         return store.delete(Table::Meta, MARKED_THROUGH);
     }
-    write(store, Table::Meta, MARKED_THROUGH, &Cursor(keys::name(directory, &path.join("/"))))
+    write(store, Table::Meta, MARKED_THROUGH, &CursorRow(keys::name(directory, &path.join("/"))))
 }

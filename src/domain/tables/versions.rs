@@ -1,9 +1,9 @@
 //! `Versions`, `Trash` and `Usage`.
 
-use super::keys::{self, Ending};
-use super::{delete_expiry, put_expiry, read, stretch, write};
+use super::keys::{self, ExpiryTarget};
+use super::{delete_expiry, put_expiry, read, scan_prefix, write};
 use crate::record::Record;
-use crate::rows::{BIN, OldVersion, Trashed, Usage};
+use crate::rows::{OldVersion, TRASH_PARENT, TrashedEntry, Usage};
 use crate::{ClusterTime, Fault, FileId, ReadStore, Store, Table, UserId, Version};
 
 pub(crate) fn version(store: &dyn ReadStore, file: FileId, version: Version) -> Result<Option<OldVersion>, Fault> {
@@ -15,7 +15,7 @@ pub(crate) fn put_version(store: &mut dyn Store, file: FileId, old: &OldVersion)
     if !old.expires() {
         return Ok(());
     }
-    put_expiry(store, old.until, &Ending::Version(file, old.file.version))
+    put_expiry(store, old.until, &ExpiryTarget::Version(file, old.file.version))
 }
 
 pub(crate) fn delete_version(store: &mut dyn Store, file: FileId, old: &OldVersion) -> Result<(), Fault> {
@@ -23,7 +23,7 @@ pub(crate) fn delete_version(store: &mut dyn Store, file: FileId, old: &OldVersi
     if !old.expires() {
         return Ok(());
     }
-    delete_expiry(store, old.until, &Ending::Version(file, old.file.version))
+    delete_expiry(store, old.until, &ExpiryTarget::Version(file, old.file.version))
 }
 
 /// At most `limit` of the old versions of a file below `below`, the newest first.
@@ -34,7 +34,7 @@ pub(crate) fn versions_below(
     limit: usize,
 ) -> Result<Vec<OldVersion>, Fault> {
     let from = keys::after(&keys::version(file, below));
-    let rows = stretch(store, Table::Versions, &keys::entry(file), &from, limit)?;
+    let rows = scan_prefix(store, Table::Versions, &keys::entry(file), &from, limit)?;
     rows.iter().map(|(_, value)| OldVersion::from_bytes(value)).collect()
 }
 
@@ -43,14 +43,14 @@ pub(crate) fn trashed(
     owner: UserId,
     deleted_at: ClusterTime,
     file: FileId,
-) -> Result<Option<Trashed>, Fault> {
+) -> Result<Option<TrashedEntry>, Fault> {
     read(store, Table::Trash, &keys::trashed(owner, deleted_at, file))
 }
 
 /// When an owner deleted an entry that is in the trash.
-pub(crate) fn binned_at(store: &dyn ReadStore, owner: UserId, file: FileId) -> Result<Option<ClusterTime>, Fault> {
-    let entry = super::entry(store, file)?.filter(|entry| entry.parent == BIN && entry.owner == owner);
-    Ok(entry.and_then(|entry| keys::read_binned_name(&entry.name, file)))
+pub(crate) fn trashed_at(store: &dyn ReadStore, owner: UserId, file: FileId) -> Result<Option<ClusterTime>, Fault> {
+    let entry = super::entry(store, file)?.filter(|entry| entry.parent == TRASH_PARENT && entry.owner == owner);
+    Ok(entry.and_then(|entry| keys::read_trash_name(&entry.name, file)))
 }
 
 pub(crate) fn put_trashed(
@@ -58,10 +58,10 @@ pub(crate) fn put_trashed(
     owner: UserId,
     deleted_at: ClusterTime,
     file: FileId,
-    row: &Trashed,
+    row: &TrashedEntry,
 ) -> Result<(), Fault> {
     write(store, Table::Trash, &keys::trashed(owner, deleted_at, file), row)?;
-    put_expiry(store, row.until, &Ending::Trash(owner, deleted_at, file))
+    put_expiry(store, row.until, &ExpiryTarget::Trash(owner, deleted_at, file))
 }
 
 pub(crate) fn delete_trashed(
@@ -69,10 +69,10 @@ pub(crate) fn delete_trashed(
     owner: UserId,
     deleted_at: ClusterTime,
     file: FileId,
-    row: &Trashed,
+    row: &TrashedEntry,
 ) -> Result<(), Fault> {
     store.delete(Table::Trash, &keys::trashed(owner, deleted_at, file))?;
-    delete_expiry(store, row.until, &Ending::Trash(owner, deleted_at, file))
+    delete_expiry(store, row.until, &ExpiryTarget::Trash(owner, deleted_at, file))
 }
 
 /// At most `limit` entries of an owner's trash, oldest first, starting at the key `from`.
@@ -81,12 +81,12 @@ pub(crate) fn trash_of(
     owner: UserId,
     from: &[u8],
     limit: usize,
-) -> Result<Vec<(ClusterTime, FileId, Trashed)>, Fault> {
-    let rows = stretch(store, Table::Trash, &keys::user(owner), from, limit)?;
+) -> Result<Vec<(ClusterTime, FileId, TrashedEntry)>, Fault> {
+    let rows = scan_prefix(store, Table::Trash, &keys::user(owner), from, limit)?;
     rows.iter()
         .map(|(key, value)| {
             let (_, deleted_at, file) = keys::read_trashed(key)?;
-            Ok((deleted_at, file, Trashed::from_bytes(value)?))
+            Ok((deleted_at, file, TrashedEntry::from_bytes(value)?))
         })
         .collect()
 }

@@ -10,13 +10,13 @@ use ringmaster_platform::{fs, host};
 use ringmaster_types::{ClusterId, ServerUuid};
 
 /// Entries that a new file system or an interrupted first start leaves in an otherwise empty folder.
-const HARMLESS: [&str; 3] = ["lost+found", "lock", "server.json.tmp"];
+const IGNORED_ENTRIES: [&str; 3] = ["lost+found", "lock", "server.json.tmp"];
 
 const ALLOW_SHARING: &str = "set `server.allow_shared_file_system` (`serve --allow-shared-file-system`)";
 
 /// A data directory as it was found, before anything is written to it.
 #[derive(Clone, Debug)]
-pub(super) struct Folder {
+pub(super) struct ProbedDataDir {
     path: PathBuf,
     /// The path with symbolic links resolved.
     resolved: PathBuf,
@@ -30,7 +30,7 @@ pub(super) struct Folder {
     is_outdated: bool,
 }
 
-impl Folder {
+impl ProbedDataDir {
     /// Blocks, and changes nothing.
     pub(super) fn probe(path: &Path) -> anyhow::Result<Self> {
         let (uuid, cluster_id) = (uuid_of(path)?, stamp_of(path)?.and_then(|stamp| stamp.cluster_id));
@@ -85,7 +85,7 @@ impl Folder {
             let name = entry.with_context(|| format!("cannot read {shown}"))?.file_name();
             let name = name.to_string_lossy();
             ensure!(
-                name.starts_with('.') || HARMLESS.contains(&&*name),
+                name.starts_with('.') || IGNORED_ENTRIES.contains(&&*name),
                 "{shown} is not empty (it contains {name}) and has no server.json: list an empty folder on that disk, \
                  or restore server.json if a file server has used this one"
             );
@@ -111,7 +111,7 @@ impl Folder {
     /// Fails if this folder cannot be used while `other` is.
     ///
     /// Only a new disk is refused for sharing a file system: taking stored copies out of service would do more harm.
-    pub(super) fn check_beside(&self, other: &Self, may_share_file_system: bool) -> anyhow::Result<()> {
+    pub(super) fn check_compatible_with(&self, other: &Self, may_share_file_system: bool) -> anyhow::Result<()> {
         let (own, theirs) = (self.path.display(), other.path.display());
         let shares_file_system = self.device.is_some() && self.device == other.device;
         ensure!(!self.is_same_as(other), "{own} is the same folder as {theirs}: list each disk only once");
@@ -132,7 +132,7 @@ impl Folder {
 
     /// Fails if this folder needs a migration and belongs to another cluster than `other`. If it is the foreign disk,
     /// it could not return to its cluster afterwards.
-    pub(super) fn check_migration_beside(&self, other: &Self) -> anyhow::Result<()> {
+    pub(super) fn check_migration_with(&self, other: &Self) -> anyhow::Result<()> {
         let clusters_differ = self.cluster_id.zip(other.cluster_id).is_some_and(|(own, theirs)| own != theirs);
         ensure!(
             !(self.is_outdated && clusters_differ),
@@ -155,19 +155,21 @@ impl Folder {
     }
 }
 
-/// The reasons why some of these folders would not be used, as far as the folders themselves show. Blocks, and changes nothing.
+/// The reasons why some of these folders would not be used, as far as the folders themselves show. Blocks, and changes
+/// nothing.
 pub fn check_folders(paths: &[PathBuf], may_share_file_system: bool) -> Vec<anyhow::Error> {
     let (mut found, mut errors, mut unusable) = (Vec::new(), Vec::new(), Vec::new());
     for path in paths {
-        match Folder::probe(path) {
+        match ProbedDataDir::probe(path) {
             Ok(folder) => found.push(folder),
             Err(error) => errors.push(error),
         }
     }
     found.sort_by_key(|folder| folder.uuid.is_none());
     for (at, folder) in found.iter().enumerate() {
-        let beside = found[..at].iter().try_for_each(|other| folder.check_beside(other, may_share_file_system));
-        match beside {
+        let compatible =
+            found[..at].iter().try_for_each(|other| folder.check_compatible_with(other, may_share_file_system));
+        match compatible {
             Ok(()) => unusable.extend(folder.check_new(may_share_file_system).err()),
             Err(error) => errors.push(error),
         }

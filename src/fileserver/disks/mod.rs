@@ -1,11 +1,11 @@
 //! Several disks in one process: one file server for each, behind one port.
 //!
-//! Each disk has its own UUID, key, epoch and threads, all of them as with a single data directory, and all disks advertise the
-//! same URL. The identity is stored on the disk, so its path and its position in the list mean nothing. A disk that is missing,
-//! fails or hangs is retried while the others serve. Start with `slot`.
+//! Each disk has its own UUID, key, epoch and threads, all of them as with a single data directory, and all disks
+//! advertise the same URL. The identity is stored on the disk, so its path and its position in the list mean nothing. A
+//! disk that is missing, fails or hangs is retried while the others serve. Start with `slot`.
 
 mod folder;
-mod page;
+mod metrics_page;
 mod slot;
 mod table;
 
@@ -19,13 +19,13 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 pub use self::folder::check_folders;
-pub use self::slot::Custodian;
-use self::slot::{Disk, Shared};
-use self::table::{Entry, Table};
-use crate::settings::Settings;
-use crate::{FileServer, Options};
-use ringmaster_listener::monitoring::{Monitoring, Page};
-use ringmaster_listener::{Counts, Gate, Routes, Socket, switch};
+pub use self::slot::DiskOpenHooks;
+use self::slot::{DiskSupervisor, MultiDiskState};
+use self::table::{DiskTable, DiskTableEntry};
+use crate::settings::FileServerSettings;
+use crate::{FileServer, FileServerOptions};
+use ringmaster_listener::monitoring::{MetricsRenderer, MonitoringListener};
+use ringmaster_listener::{ConnectionLimiter, ListenSocket, ListenerMetrics, RouteResolver, switch};
 use ringmaster_platform::task;
 
 /// Twice the time that a disk needs to finish its requests and announce its stop. A slower disk counts as hung.
@@ -40,59 +40,65 @@ pub struct DiskList {
 }
 
 /// The running file servers of several disks. Dropping it stops them, without waiting for the end.
-pub struct Disks {
-    shared: Arc<Shared>,
+pub struct MultiDiskServer {
+    shared: Arc<MultiDiskState>,
     stop: CancellationToken,
 }
 
-/// Starts a file server for each disk, and returns once one of them is open. `options.data_dir` and `options.join_token` are
-/// not used, and `options.capacity` applies to each disk.
+/// Starts a file server for each disk, and returns once one of them is open. `options.data_dir` and
+/// `options.join_token` are not used, and `options.capacity` applies to each disk.
 ///
 /// # Errors
 /// When no disk can be opened, with the reason for each.
-pub async fn start_disks(options: Options, list: DiskList, custodian: Arc<dyn Custodian>) -> anyhow::Result<Disks> {
+pub async fn start_disks(
+    options: FileServerOptions,
+    list: DiskList,
+    hooks: Arc<dyn DiskOpenHooks>,
+) -> anyhow::Result<MultiDiskServer> {
     let (settings, socket, monitoring) = options.split()?;
-    Disks::launch(settings, socket, Some(monitoring), list, custodian).await
+    MultiDiskServer::launch(settings, socket, Some(monitoring), list, hooks).await
 }
 
-impl Disks {
+impl MultiDiskServer {
     #[inline(never)]
     pub(super) fn launch(
-        settings: Settings,
-        socket: Socket,
-        monitoring: Option<Monitoring>,
+        settings: FileServerSettings,
+        socket: ListenSocket,
+        monitoring: Option<MonitoringListener>,
         list: DiskList,
-        custodian: Arc<dyn Custodian>,
+        hooks: Arc<dyn DiskOpenHooks>,
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
         Box::pin(async move {
-            let connections = Counts::default();
-            let gate = Gate::new("disks", settings.limits.clone(), connections.clone());
-            let (table, mut seen) = watch::channel(Table::default());
-            let shared = Arc::new(Shared { settings, custodian, siblings: Arc::default(), table });
+            let connections = ListenerMetrics::default();
+            let gate = ConnectionLimiter::new("disks", settings.limits.clone(), connections.clone());
+            let (table, mut receiver) = watch::channel(DiskTable::default());
+            let shared = Arc::new(MultiDiskState { settings, hooks, siblings: Arc::default(), table });
             let this = Self { shared, stop: CancellationToken::new() };
-            let routes: Routes = {
-                let table = seen.clone();
+            let routes: RouteResolver = {
+                let table = receiver.clone();
                 Arc::new(move |name| table.borrow().route(name))
             };
             task::spawn(switch(socket, gate, routes, this.stop.clone()));
             if let Some(monitoring) = monitoring {
-                let (measured, asked, counts) = (seen.clone(), seen.clone(), connections.clone());
-                let page: Page = Box::new(move || Box::pin(page::page(measured.clone(), counts.clone())));
-                let monitoring = monitoring.with_readiness(move || asked.borrow().not_ready());
+                let (for_metrics, for_readiness, counts) = (receiver.clone(), receiver.clone(), connections.clone());
+                let page: MetricsRenderer =
+                    Box::new(move || Box::pin(metrics_page::page(for_metrics.clone(), counts.clone())));
+                let monitoring = monitoring.with_readiness(move || for_readiness.borrow().not_ready());
                 task::spawn(monitoring.serve(connections, page, this.stop.clone()));
             }
             this.set(list);
-            let is_open = |table: &Table| table.listed().any(|entry| entry.open.is_some());
-            let table =
-                seen.wait_for(|table| is_open(table) || table.listed().all(|entry| entry.failure.is_some())).await?;
+            let is_open = |table: &DiskTable| table.listed().any(|entry| entry.open.is_some());
+            let table = receiver
+                .wait_for(|table| is_open(table) || table.listed().all(|entry| entry.failure.is_some()))
+                .await?;
             let failures: Vec<&str> = table.listed().filter_map(|entry| entry.failure.as_deref()).collect();
             ensure!(is_open(&table), "no disk can be used:\n  {}", failures.join("\n  "));
             Ok(this)
         })
     }
 
-    /// Opens the disks that are new in `list`, closes those that it no longer has, and retries the failed ones at once. It does
-    /// not wait for any of them.
+    /// Opens the disks that are new in `list`, closes those that it no longer has, and retries the failed ones at once.
+    /// It does not wait for any of them.
     pub fn set(&self, list: DiskList) {
         let mut added = Vec::new();
         self.shared.table.send_modify(|table| {
@@ -109,9 +115,10 @@ impl Disks {
                     continue;
                 }
                 let (slot, stop, retry) = (table.next_slot, self.stop.child_token(), Arc::new(Notify::new()));
-                let disk = Disk { shared: Arc::clone(&self.shared), slot, path: path.clone(), stop: stop.clone() };
+                let disk =
+                    DiskSupervisor { shared: Arc::clone(&self.shared), slot, path: path.clone(), stop: stop.clone() };
                 added.push((disk, Arc::clone(&retry)));
-                let entry = Entry::new(path, stop, retry);
+                let entry = DiskTableEntry::new(path, stop, retry);
                 table.entries.insert(slot, entry);
                 table.next_slot += 1;
             }
@@ -124,7 +131,7 @@ impl Disks {
     /// The disks that are open now.
     pub fn servers(&self) -> Vec<(PathBuf, Arc<FileServer>)> {
         let table = self.shared.table.borrow();
-        let open = |entry: &Entry| Some((entry.path.clone(), Arc::clone(&entry.open.as_ref()?.server)));
+        let open = |entry: &DiskTableEntry| Some((entry.path.clone(), Arc::clone(&entry.open.as_ref()?.server)));
         table.entries.values().filter_map(open).collect()
     }
 
@@ -145,7 +152,7 @@ impl Disks {
     }
 }
 
-impl Drop for Disks {
+impl Drop for MultiDiskServer {
     fn drop(&mut self) {
         self.stop.cancel();
     }

@@ -9,19 +9,19 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::folder::Folder;
-use super::table::{Entry, Open, PageRequest, Slot, Table};
-use crate::joining::Siblings;
-use crate::settings::Settings;
-use crate::{FileServer, Process, http, identity, launch};
-use ringmaster_listener::Socket;
+use super::folder::ProbedDataDir;
+use super::table::{DiskSlotId, DiskTable, DiskTableEntry, MetricsPageRequest, OpenDisk};
+use crate::enrollment::SiblingDisks;
+use crate::settings::FileServerSettings;
+use crate::{DiskProcessState, FileServer, http, identity, launch};
+use ringmaster_listener::ListenSocket;
 use ringmaster_platform::task;
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::join::SignedJoinToken;
 use ringmaster_trust::route_name;
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// Maximum delay between probes of a folder that could not be claimed. A probe costs almost nothing.
-const MAX_LOOK: Duration = Duration::from_secs(5);
+const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum delay between starts of a disk that keeps failing; each start may verify copies and begin an epoch. The
 /// backoff is reset once a disk has run this long.
 const MAX_RETRY: Duration = Duration::from_secs(300);
@@ -34,34 +34,34 @@ const MOUNT_CHECK: Duration = Duration::from_secs(1);
 
 /// Callbacks through which the program applies information stored outside a data directory. They may block, and run on
 /// the disk's own threads.
-pub trait Custodian: Send + Sync {
+pub trait DiskOpenHooks: Send + Sync {
     /// Called before each attempt to open `folder`. Returns the token with which the disk may join the cluster.
     ///
     /// # Errors
     /// When the folder must not be opened now, as when it is the empty mount point of a known disk.
-    fn before_opening(&self, folder: &Path) -> anyhow::Result<Option<SignedToken>>;
+    fn before_opening(&self, folder: &Path) -> anyhow::Result<Option<SignedJoinToken>>;
 
     /// Called once `folder` has an identity.
     fn opened(&self, folder: &Path);
 }
 
 /// State shared by all disks of a process.
-pub(super) struct Shared {
-    pub(super) settings: Settings,
-    pub(super) custodian: Arc<dyn Custodian>,
-    pub(super) siblings: Arc<Siblings>,
-    pub(super) table: watch::Sender<Table>,
+pub(super) struct MultiDiskState {
+    pub(super) settings: FileServerSettings,
+    pub(super) hooks: Arc<dyn DiskOpenHooks>,
+    pub(super) siblings: Arc<SiblingDisks>,
+    pub(super) table: watch::Sender<DiskTable>,
 }
 
 #[derive(Clone)]
-pub(super) struct Disk {
-    pub(super) shared: Arc<Shared>,
-    pub(super) slot: Slot,
+pub(super) struct DiskSupervisor {
+    pub(super) shared: Arc<MultiDiskState>,
+    pub(super) slot: DiskSlotId,
     pub(super) path: PathBuf,
     pub(super) stop: CancellationToken,
 }
 
-impl Disk {
+impl DiskSupervisor {
     /// Runs until `stop`, and then removes its entry.
     pub(super) async fn supervise(self, retry: Arc<Notify>) {
         let (name, mut delay) = (self.path.display().to_string(), FIRST_RETRY);
@@ -80,7 +80,7 @@ impl Disk {
             if started.elapsed() > MAX_RETRY {
                 delay = FIRST_RETRY;
             }
-            delay = delay.min(if was_claimed { MAX_RETRY } else { MAX_LOOK });
+            delay = delay.min(if was_claimed { MAX_RETRY } else { MAX_PROBE_INTERVAL });
             tokio::select! {
                 () = self.stop.cancelled() => {}
                 () = retry.notified() => delay = FIRST_RETRY,
@@ -91,7 +91,7 @@ impl Disk {
         self.shared.table.send_modify(|table| drop(table.entries.remove(&self.slot)));
     }
 
-    fn update(&self, change: impl FnOnce(&mut Entry)) {
+    fn update(&self, change: impl FnOnce(&mut DiskTableEntry)) {
         self.shared.table.send_modify(|table| table.entries.get_mut(&self.slot).map_or((), change));
     }
 
@@ -105,25 +105,32 @@ impl Disk {
             (fence.unwrap_or_default(), table.listed().count())
         };
         let common = &self.shared.settings;
-        let settings =
-            Settings { data_dir: self.path.clone(), join_token, limits: common.limits.share(disks), ..common.clone() };
-        let (inlet, socket) = Socket::behind_switch(settings.port);
+        let settings = FileServerSettings {
+            data_dir: self.path.clone(),
+            join_token,
+            limits: common.limits.share(disks),
+            ..common.clone()
+        };
+        let (inlet, socket) = ListenSocket::behind_switch(settings.port);
         if let Some(uuid) = folder.uuid {
             self.shared.table.send_modify(|table| drop(table.fences.insert(uuid, fence.clone())));
         }
-        let process =
-            Process { fence: fence.clone(), siblings: Arc::clone(&self.shared.siblings), verifies_unclean_stop: true };
+        let process = DiskProcessState {
+            fence: fence.clone(),
+            siblings: Arc::clone(&self.shared.siblings),
+            verifies_unclean_stop: true,
+        };
         let server = Arc::new(launch(settings, socket, None, process).await?);
         self.shared.table.send_modify(|table| drop(table.fences.insert(server.uuid, fence)));
 
         let (pages, requests) = mpsc::channel(1);
-        let open = Open { server: Arc::clone(&server), route_name: route_name(server.uuid), inlet, pages };
+        let open = OpenDisk { server: Arc::clone(&server), route_name: route_name(server.uuid), inlet, pages };
         let serving = async {
-            let (custodian, path) = (Arc::clone(&self.shared.custodian), self.path.clone());
+            let (hooks, path) = (Arc::clone(&self.shared.hooks), self.path.clone());
             let record = move || {
-                custodian.opened(&path);
+                hooks.opened(&path);
                 // A new disk has an identity only now.
-                Folder::probe(&path)
+                ProbedDataDir::probe(&path)
             };
             let opened = task::spawn_blocking(record).await??;
             self.update(|entry| {
@@ -148,12 +155,12 @@ impl Disk {
     }
 
     /// Decides whether the folder may be opened. Nothing is written to it until then.
-    async fn claim(&self) -> anyhow::Result<(Folder, Option<SignedToken>)> {
-        let (custodian, path) = (Arc::clone(&self.shared.custodian), self.path.clone());
+    async fn claim(&self) -> anyhow::Result<(ProbedDataDir, Option<SignedJoinToken>)> {
+        let (hooks, path) = (Arc::clone(&self.shared.hooks), self.path.clone());
         let may_share_file_system = self.shared.table.borrow().may_share_file_system;
         let probe = move || {
-            let token = custodian.before_opening(&path)?;
-            let folder = Folder::probe(&path)?;
+            let token = hooks.before_opening(&path)?;
+            let folder = ProbedDataDir::probe(&path)?;
             let usable = folder.check_new(may_share_file_system);
             anyhow::Ok((folder, token, usable))
         };
@@ -161,7 +168,7 @@ impl Disk {
         let (folder, token, usable) = task::spawn_blocking(probe).await??;
         self.update(|entry| (entry.folder, entry.last_probed) = (Some(folder.clone()), Some(folder.clone())));
         let (is_new, mut table) = (folder.uuid.is_none(), self.shared.table.subscribe());
-        let is_turn = |table: &Table| if is_new { table.is_turn_of(self.slot) } else { table.is_probed() };
+        let is_turn = |table: &DiskTable| if is_new { table.is_turn_of(self.slot) } else { table.is_probed() };
         let turn = async { table.wait_for(is_turn).await.is_ok() };
         _ = tokio::time::timeout(if is_new { MAX_TURN_WAIT } else { MAX_PROBE_WAIT }, turn).await;
         let mut claimed = Ok(());
@@ -171,7 +178,7 @@ impl Disk {
 
     /// Publishes the cluster that admits this disk, or returns an error once another disk's admission shows that this
     /// disk is foreign. A foreign disk does not trust the directory nodes, so it never gets a refusal from them.
-    async fn watch_cluster(&self, server: &FileServer, folder: &Folder) -> anyhow::Error {
+    async fn watch_cluster(&self, server: &FileServer, folder: &ProbedDataDir) -> anyhow::Error {
         let (mut view, mut table) = (server.view.clone(), self.shared.table.subscribe());
         loop {
             let admitted_by = {
@@ -207,7 +214,7 @@ impl Disk {
 
 /// Renders one metrics page at a time on the disk's own threads, so that scrapes of a hung disk use up no other
 /// resources.
-async fn send_pages(server: &FileServer, mut requests: mpsc::Receiver<PageRequest>) {
+async fn send_pages(server: &FileServer, mut requests: mpsc::Receiver<MetricsPageRequest>) {
     while let Some(request) = requests.recv().await {
         if let Some(context) = server.context.upgrade() {
             _ = request.send(http::metrics_page(&context).await);

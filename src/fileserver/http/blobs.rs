@@ -14,20 +14,20 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 
-use super::Context;
-use super::authorize::{Caller, Granted, authorize};
-use super::error::Failure;
+use super::BlobApiContext;
+use super::authorize::{AuthorizedBlobCall, BlobApiCaller, authorize};
+use super::error::BlobApiError;
 use super::position::permit_deletion;
-use super::range::{Outside, Wanted};
-use crate::intake::{Terms, take_in_hashed};
+use super::range::{RequestedBlobRange, UnsatisfiableBlobRange};
+use crate::intake::{IntakeLimits, receive_hashed_copy};
 use crate::inventory::item;
-use crate::store::{CopyRecord, NewCopy, Stored};
-use crate::transfer::{IntakeError, Opened, blocking, open};
+use crate::store::{CopyRecord, DurableCopy, NewCopy};
+use crate::transfer::{IntakeError, PrimedCopyRead, blocking, open};
 use ringmaster_platform::task;
 use ringmaster_protocol::blob::{
-    CopyQuery, Digests, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, Receipt, headers,
+    BlobDigests, BlobReceipt, CopyQuery, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, headers,
 };
-use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::capability::CapabilityMethod;
 use ringmaster_protocol::problem::Code;
 use ringmaster_types::BlobId;
 
@@ -35,31 +35,31 @@ use ringmaster_types::BlobId;
 /// The sender stops as soon as it receives the response.
 const DISCARD_TIME: Duration = Duration::from_secs(10);
 
-type Ctx = State<Arc<Context>>;
+type Ctx = State<Arc<BlobApiContext>>;
 
 pub(super) async fn put(
     State(context): Ctx,
     Path(blob_id): Path<String>,
     query: Result<Query<CopyQuery>, QueryRejection>,
-    caller: Caller,
+    caller: BlobApiCaller,
     mut body: Body,
-) -> Result<Response, Failure> {
+) -> Result<Response, BlobApiError> {
     let stored = async {
         let blob_id = parse_blob_id(&blob_id)?;
-        let granted = authorize(&context, &caller, Method::Put, Some(blob_id)).await?;
+        let granted = authorize(&context, &caller, CapabilityMethod::Put, Some(blob_id)).await?;
         let Query(CopyQuery { copy_id }) = query.map_err(invalid_query)?;
         let length = declared_length(&caller.headers)?.or(body.size_hint().exact());
         let new = NewCopy { blob_id, copy_id, length, replaces: None };
-        let terms = Terms { max_bytes: granted.max_bytes, sha256: None, stall: context.pause };
+        let limits = IntakeLimits { max_bytes: granted.max_bytes, sha256: None, stall_timeout: context.stall_timeout };
         let digests = OnceLock::new();
         let data = context.admit(&caller).await.meter(data_of(&mut body, &digests));
         let digests = announces_digests(&caller.headers).then_some(&digests);
-        let stored = take_in_hashed(Arc::clone(&context.store), new, terms, data, digests).await;
+        let stored = receive_hashed_copy(Arc::clone(&context.store), new, limits, data, digests).await;
         if let Err(error @ IntakeError::WrongCrc { .. }) = &stored {
             tracing::warn!(%blob_id, %error, "an upload was damaged on its way: check the memory of both machines");
         }
         let stored = stored?;
-        stored_answer(&context, &granted, &stored)
+        receipt_response(&context, &granted, &stored)
     };
     match stored.await {
         Ok(response) => Ok(response),
@@ -72,10 +72,10 @@ pub(super) async fn put(
     }
 }
 
-fn declared_length(fields: &HeaderMap) -> Result<Option<u64>, Failure> {
+fn declared_length(fields: &HeaderMap) -> Result<Option<u64>, BlobApiError> {
     let Some(value) = fields.get(headers::LENGTH) else { return Ok(None) };
     value.to_str().ok().and_then(|text| text.parse().ok()).map(Some).ok_or_else(|| {
-        Failure::new(
+        BlobApiError::new(
             Code::InvalidRequest,
             format!("The {} header is invalid: send a number of bytes.", headers::LENGTH),
         )
@@ -88,11 +88,11 @@ fn announces_digests(fields: &HeaderMap) -> bool {
 }
 
 /// The data of a body. Its trailers set `digests`.
-fn data_of(body: &mut Body, digests: &OnceLock<Digests>) -> impl Stream<Item = Result<Bytes, axum::Error>> + Send {
+fn data_of(body: &mut Body, digests: &OnceLock<BlobDigests>) -> impl Stream<Item = Result<Bytes, axum::Error>> + Send {
     stream::poll_fn(move |context| {
         Pin::new(&mut *body).poll_frame(context).map_ok(|frame| {
             if let Some(trailers) = frame.trailers_ref()
-                && let Some(sent) = Digests::from_trailers(|name| trailers.get(name)?.to_str().ok())
+                && let Some(sent) = BlobDigests::from_trailers(|name| trailers.get(name)?.to_str().ok())
             {
                 _ = digests.set(sent);
             }
@@ -102,7 +102,11 @@ fn data_of(body: &mut Body, digests: &OnceLock<Digests>) -> impl Stream<Item = R
 }
 
 /// The receipt of a stored copy.
-pub(super) fn stored_answer(context: &Context, granted: &Granted, stored: &Stored) -> Result<Response, Failure> {
+pub(super) fn receipt_response(
+    context: &BlobApiContext,
+    granted: &AuthorizedBlobCall,
+    stored: &DurableCopy,
+) -> Result<Response, BlobApiError> {
     let receipt = receipt(granted, &stored.record)?;
     let status = if stored.existed { StatusCode::OK } else { StatusCode::CREATED };
     if !stored.existed {
@@ -112,8 +116,8 @@ pub(super) fn stored_answer(context: &Context, granted: &Granted, stored: &Store
     Ok((status, Json(receipt)).into_response())
 }
 
-pub(super) fn receipt(granted: &Granted, record: &CopyRecord) -> Result<Receipt, Failure> {
-    Ok(Receipt {
+pub(super) fn receipt(granted: &AuthorizedBlobCall, record: &CopyRecord) -> Result<BlobReceipt, BlobApiError> {
+    Ok(BlobReceipt {
         cluster_id: granted.cluster_id,
         server_id: granted.server_id,
         epoch: granted.epoch()?,
@@ -132,59 +136,59 @@ pub(super) async fn discard(mut body: BodyDataStream) {
 pub(super) async fn read(
     State(context): Ctx,
     Path(blob_id): Path<String>,
-    caller: Caller,
-) -> Result<Response, Failure> {
+    caller: BlobApiCaller,
+) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
-    let granted = authorize(&context, &caller, Method::Get, Some(blob_id)).await?;
+    let granted = authorize(&context, &caller, CapabilityMethod::Get, Some(blob_id)).await?;
     let call = context.admit(&caller).await;
-    let wanted = Wanted::parse(&caller.headers);
-    let whole = wanted == Wanted::WHOLE;
+    let requested = RequestedBlobRange::parse(&caller.headers);
+    let is_full_read = requested == RequestedBlobRange::FULL;
     let opened =
-        open(Arc::clone(&context.store), blob_id, !caller.is_for_user(), move |size| wanted.within(size)).await?;
+        open(Arc::clone(&context.store), blob_id, !caller.is_for_user(), move |size| requested.within(size)).await?;
     let opened = match opened {
         Ok(opened) => opened,
-        Err(Outside { size }) => {
-            let failure = Failure::new(Code::RangeNotSatisfiable, format!("The blob has {size} bytes."));
+        Err(UnsatisfiableBlobRange { size }) => {
+            let failure = BlobApiError::new(Code::RangeNotSatisfiable, format!("The blob has {size} bytes."));
             return Ok(([(header::CONTENT_RANGE, format!("bytes */{size}"))], failure).into_response());
         }
     };
-    let Opened { range, record, .. } = &opened;
-    let mut answer = described(&granted, record).header(header::CONTENT_LENGTH, range.end - range.start);
-    if whole {
-        answer = answer.status(StatusCode::OK);
+    let PrimedCopyRead { range, record, .. } = &opened;
+    let mut response = response_headers(&granted, record).header(header::CONTENT_LENGTH, range.end - range.start);
+    if is_full_read {
+        response = response.status(StatusCode::OK);
     } else {
         let part = format!("bytes {}-{}/{}", range.start, range.end - 1, record.size);
-        answer = answer.status(StatusCode::PARTIAL_CONTENT).header(header::CONTENT_RANGE, part);
+        response = response.status(StatusCode::PARTIAL_CONTENT).header(header::CONTENT_RANGE, part);
     }
     let served = context.metrics.served_bytes.clone();
-    let bytes = call.meter(opened.into_stream()).inspect(move |piece| match piece {
-        Ok(piece) => {
-            served.inc_by(piece.len() as u64);
+    let bytes = call.meter(opened.into_stream()).inspect(move |chunk| match chunk {
+        Ok(chunk) => {
+            served.inc_by(chunk.len() as u64);
         }
         // The client only sees an aborted connection, so log the cause here.
         Err(error) => tracing::error!(%blob_id, %error, "a read was interrupted"),
     });
-    answer.body(Body::from_stream(bytes)).map_err(internal)
+    response.body(Body::from_stream(bytes)).map_err(internal)
 }
 
 pub(super) async fn head(
     State(context): Ctx,
     Path(blob_id): Path<String>,
-    caller: Caller,
-) -> Result<Response, Failure> {
+    caller: BlobApiCaller,
+) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
-    let granted = authorize(&context, &caller, Method::Head, Some(blob_id)).await?;
+    let granted = authorize(&context, &caller, CapabilityMethod::Head, Some(blob_id)).await?;
     // Without an epoch there is no receipt.
     granted.epoch()?;
     let store = Arc::clone(&context.store);
     let record = blocking(move || store.confirm(blob_id)).await??;
-    let answer = described(&granted, &record).header(header::CONTENT_LENGTH, record.size);
-    answer.body(Body::empty()).map_err(internal)
+    let response = response_headers(&granted, &record).header(header::CONTENT_LENGTH, record.size);
+    response.body(Body::empty()).map_err(internal)
 }
 
 /// The headers that identify this server and the copy.
-fn described(granted: &Granted, record: &CopyRecord) -> Builder {
-    let mut answer = Response::builder()
+fn response_headers(granted: &AuthorizedBlobCall, record: &CopyRecord) -> Builder {
+    let mut response = Response::builder()
         .header(header::CONTENT_TYPE, "application/octet-stream")
         .header(header::ACCEPT_RANGES, "bytes")
         .header(headers::CLUSTER_ID, granted.cluster_id.to_string())
@@ -192,19 +196,19 @@ fn described(granted: &Granted, record: &CopyRecord) -> Builder {
         .header(headers::COPY_ID, record.copy_id.to_string())
         .header(headers::SHA256, record.sha256.to_string());
     if let Some(epoch) = granted.known_epoch() {
-        answer = answer.header(headers::EPOCH, epoch.0);
+        response = response.header(headers::EPOCH, epoch.0);
     }
-    answer
+    response
 }
 
 pub(super) async fn delete(
     State(context): Ctx,
     Path(blob_id): Path<String>,
     query: Result<Query<CopyQuery>, QueryRejection>,
-    caller: Caller,
-) -> Result<Response, Failure> {
+    caller: BlobApiCaller,
+) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
-    authorize(&context, &caller, Method::Delete, Some(blob_id)).await?;
+    authorize(&context, &caller, CapabilityMethod::Delete, Some(blob_id)).await?;
     // Directory nodes delete in batches. Here the caller names one copy, and need not have derived it from an index.
     if caller.headers.contains_key(ringmaster_protocol::safe_mode::LOG_POSITION) {
         permit_deletion(&context, &caller).await?;
@@ -220,9 +224,9 @@ pub(super) async fn delete(
 pub(super) async fn inventory(
     State(context): Ctx,
     query: Result<Query<InventoryQuery>, QueryRejection>,
-    caller: Caller,
-) -> Result<Response, Failure> {
-    let granted = authorize(&context, &caller, Method::Inventory, None).await?;
+    caller: BlobApiCaller,
+) -> Result<Response, BlobApiError> {
+    let granted = authorize(&context, &caller, CapabilityMethod::Inventory, None).await?;
     let Query(InventoryQuery { after, limit }) = query.map_err(invalid_query)?;
     let limit = limit.unwrap_or(MAX_INVENTORY_ITEMS).clamp(1, MAX_INVENTORY_ITEMS);
     let store = Arc::clone(&context.store);
@@ -238,16 +242,16 @@ pub(super) async fn inventory(
     Ok(Json(page).into_response())
 }
 
-pub(super) fn parse_blob_id(text: &str) -> Result<BlobId, Failure> {
+pub(super) fn parse_blob_id(text: &str) -> Result<BlobId, BlobApiError> {
     BlobId::parse(text).ok_or_else(|| {
-        Failure::new(Code::InvalidRequest, "The blob id is invalid: use 32 lower-case hexadecimal digits.")
+        BlobApiError::new(Code::InvalidRequest, "The blob id is invalid: use 32 lower-case hexadecimal digits.")
     })
 }
 
-pub(super) fn invalid_query(rejection: QueryRejection) -> Failure {
-    Failure::new(Code::InvalidRequest, format!("Correct the query string: {}.", rejection.body_text()))
+pub(super) fn invalid_query(rejection: QueryRejection) -> BlobApiError {
+    BlobApiError::new(Code::InvalidRequest, format!("Correct the query string: {}.", rejection.body_text()))
 }
 
-fn internal(error: axum::http::Error) -> Failure {
+fn internal(error: axum::http::Error) -> BlobApiError {
     IntakeError::Interrupted(error.to_string()).into()
 }

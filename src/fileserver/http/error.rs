@@ -9,8 +9,8 @@ use axum::response::{IntoResponse, Response};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::Context;
-use crate::store::StoreError;
+use super::BlobApiContext;
+use crate::store::BlobStoreError;
 use crate::transfer::IntakeError;
 use ringmaster_client::request_id::in_request;
 use ringmaster_protocol::api::REQUEST_ID;
@@ -20,39 +20,43 @@ use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
 
 /// A failed call. It becomes a problem document in [`finish`], which knows the request id.
 #[derive(Clone, Debug)]
-pub(super) struct Failure {
+pub(super) struct BlobApiError {
     pub(super) code: Code,
     detail: String,
     /// Whether the connection must be closed, because part of the request is still in flight.
-    closes: bool,
+    closes_connection: bool,
     /// The reason why the disk refuses writes, if that caused the error.
     refusal: Option<Arc<str>>,
 }
 
-impl Failure {
+impl BlobApiError {
     pub(super) fn new(code: Code, detail: impl Into<String>) -> Self {
-        Self { code, detail: detail.into(), closes: false, refusal: None }
+        Self { code, detail: detail.into(), closes_connection: false, refusal: None }
     }
 
     /// The error for a disk that refuses writes.
-    fn refusing(why: Arc<str>, error: &StoreError) -> Self {
-        Self { refusal: Some(why), ..Self::new(Code::NoFileServer, error.to_string()) }
+    fn unwritable(reason: Arc<str>, error: &BlobStoreError) -> Self {
+        Self { refusal: Some(reason), ..Self::new(Code::NoFileServer, error.to_string()) }
     }
 
     /// Logs the error and converts it into the result of one batch item.
-    pub(super) fn of_one(self, request_id: &str) -> BatchFailure {
+    pub(super) fn into_batch_failure(self, request_id: &str) -> BatchFailure {
         let Self { code, detail, refusal, .. } = self;
         tracing::warn!(request_id, code = code.as_str(), detail, "cannot store or read a copy in a batch");
-        BatchFailure { code: code.as_str().to_owned(), detail, refusal: refusal.map(|why| why.as_ref().to_owned()) }
+        BatchFailure {
+            code: code.as_str().to_owned(),
+            detail,
+            refusal: refusal.map(|reason| reason.as_ref().to_owned()),
+        }
     }
 
     #[must_use]
     pub(super) fn closing(self) -> Self {
-        Self { closes: true, ..self }
+        Self { closes_connection: true, ..self }
     }
 }
 
-impl IntoResponse for Failure {
+impl IntoResponse for BlobApiError {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = status.into_response();
@@ -61,22 +65,22 @@ impl IntoResponse for Failure {
     }
 }
 
-impl From<StoreError> for Failure {
-    fn from(error: StoreError) -> Self {
+impl From<BlobStoreError> for BlobApiError {
+    fn from(error: BlobStoreError) -> Self {
         let code = match &error {
-            StoreError::Missing => Code::NotFound,
-            StoreError::Damaged { .. } => Code::DataCorrupt,
-            StoreError::Conflict(_) => Code::AlreadyExists,
-            StoreError::Full => Code::StorageFull,
-            StoreError::Refused(why) => return Self::refusing(Arc::clone(why), &error),
-            StoreError::Unready => return Self::refusing(Arc::from(error.to_string()), &error),
-            StoreError::Io { .. } | StoreError::Newer(_) => Code::Internal,
+            BlobStoreError::Missing => Code::NotFound,
+            BlobStoreError::Damaged { .. } => Code::DataCorrupt,
+            BlobStoreError::Conflict(_) => Code::AlreadyExists,
+            BlobStoreError::Full => Code::StorageFull,
+            BlobStoreError::Refused(reason) => return Self::unwritable(Arc::clone(reason), &error),
+            BlobStoreError::Unready => return Self::unwritable(Arc::from(error.to_string()), &error),
+            BlobStoreError::Io { .. } | BlobStoreError::Newer(_) => Code::Internal,
         };
         Self::new(code, error.to_string())
     }
 }
 
-impl From<IntakeError> for Failure {
+impl From<IntakeError> for BlobApiError {
     fn from(error: IntakeError) -> Self {
         let code = match error {
             IntakeError::Store(error) => return error.into(),
@@ -91,7 +95,7 @@ impl From<IntakeError> for Failure {
 
 /// Assigns each request an id, and turns failures into problem documents.
 pub(super) async fn finish<F: Future<Output = Response>>(
-    context: &Context,
+    context: &BlobApiContext,
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
@@ -105,15 +109,15 @@ pub(super) async fn finish<F: Future<Output = Response>>(
         .map_or_else(|| hex::encode(context.clock.random::<8>()), ToOwned::to_owned);
     let method = request.method().clone();
     let path = request.uri().path().to_owned();
-    let (begun, matched) = (Instant::now(), request.extensions().get::<MatchedPath>().cloned());
+    let (started, matched) = (Instant::now(), request.extensions().get::<MatchedPath>().cloned());
     let span = tracing::info_span!("call", request_id, %method, path);
     let mut response = in_request(&request_id, next(request).instrument(span)).await;
     let pattern = matched.as_ref().map_or("unknown", MatchedPath::as_str);
     let known = [Method::GET, Method::HEAD, Method::PUT, Method::POST, Method::DELETE].contains(&method);
     let verb = if known { method.as_str() } else { "OTHER" };
-    context.metrics.count(format!("{verb} {pattern}"), begun.elapsed());
-    if let Some(failure) = response.extensions_mut().remove::<Failure>() {
-        let Failure { code, detail, closes, refusal } = failure;
+    context.metrics.count(format!("{verb} {pattern}"), started.elapsed());
+    if let Some(failure) = response.extensions_mut().remove::<BlobApiError>() {
+        let BlobApiError { code, detail, closes_connection, refusal } = failure;
         let code_text = code.as_str();
         match code.status() {
             500 => tracing::error!(request_id, %method, path, code = code_text, detail, "request failed"),
@@ -139,7 +143,7 @@ pub(super) async fn finish<F: Future<Output = Response>>(
             let text = HeaderValue::from_str(&refusal).unwrap_or(HeaderValue::from_static("it refuses"));
             response.headers_mut().insert(headers::REFUSAL, text);
         }
-        if closes {
+        if closes_connection {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
     }

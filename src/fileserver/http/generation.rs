@@ -1,23 +1,26 @@
-//! Refuses requests from directory nodes of another generation, names this server's generation to probes, and notes which
-//! node has probed.
+//! Refuses requests from directory nodes of another generation, names this server's generation to probes, and notes
+//! which node has probed.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use super::Context;
-use super::error::Failure;
-use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
+use super::BlobApiContext;
+use super::error::BlobApiError;
+use ringmaster_protocol::generation::{DIRECTORY_NODES, GenerationStamp};
 use ringmaster_protocol::problem::Code;
-use ringmaster_trust::{Identity, Proven};
+use ringmaster_trust::{AuthenticatedPeer, MemberIdentity};
 
-pub(super) async fn fence(context: &Context, request: Request, next: Next) -> Response {
+pub(super) async fn fence(context: &BlobApiContext, request: Request, next: Next) -> Response {
     let is_probe = request.uri().path() == "/healthz";
-    let is_node = request.extensions().get::<Proven>().is_some_and(|proven| {
-        matches!(proven.identity, Identity::Directory(_)) && context.joining.credentials.believes(proven)
+    let is_node = request.extensions().get::<AuthenticatedPeer>().is_some_and(|proven| {
+        matches!(proven.identity, MemberIdentity::Directory(_)) && context.enrollment.credentials.believes(proven)
     });
-    let is_operator = request.extensions().get::<Proven>().is_some_and(|proven| proven.identity == Identity::Operator);
+    let is_operator = request
+        .extensions()
+        .get::<AuthenticatedPeer>()
+        .is_some_and(|proven| proven.identity == MemberIdentity::Operator);
     let (head, body) = request.into_parts();
     let checked = if is_node { context.generation.check(&head.headers).await } else { Ok(()) };
     if is_probe && is_node && checked.is_ok() {
@@ -25,7 +28,7 @@ pub(super) async fn fence(context: &Context, request: Request, next: Next) -> Re
     }
     let mut response = match checked {
         Ok(()) => next.run(Request::from_parts(head, body)).await,
-        Err(detail) => Failure::new(Code::Forbidden, detail).closing().into_response(),
+        Err(detail) => BlobApiError::new(Code::Forbidden, detail).closing().into_response(),
     };
     if is_probe {
         for (name, value) in context.generation.own().headers() {
@@ -40,9 +43,9 @@ pub(super) async fn fence(context: &Context, request: Request, next: Next) -> Re
 }
 
 /// Passes the URL of a probing node to the membership task, unless the node belongs to another cluster.
-fn note_prober(context: &Context, headers: &HeaderMap) {
+fn note_prober(context: &BlobApiContext, headers: &HeaderMap) {
     let Some(url) = headers.get(DIRECTORY_NODES).and_then(|url| url.to_str().ok()) else { return };
-    let Ok(Some(theirs)) = Stamp::read(|name| headers.get(name).map(HeaderValue::as_bytes)) else { return };
+    let Ok(Some(theirs)) = GenerationStamp::read(|name| headers.get(name).map(HeaderValue::as_bytes)) else { return };
     if theirs.cluster_id.is_some() && theirs.cluster_id == context.generation.own().cluster_id {
         context.prober.send_replace(url.to_owned());
     }

@@ -6,7 +6,7 @@ mod blobs;
 mod copy;
 mod error;
 mod generation;
-mod parts;
+mod parallel_read;
 mod position;
 mod range;
 mod verify;
@@ -28,24 +28,24 @@ use prometheus_client::registry::Registry;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, watch};
 
-use self::authorize::Caller;
-use self::error::Failure;
+use self::authorize::BlobApiCaller;
+use self::error::BlobApiError;
+use super::enrollment::FileServerEnrollment;
 use super::generation::GenerationGuard;
-use super::joining::Joining;
 use super::load::MeteredCall;
 use super::log_position::PositionFile;
-use super::metrics::{Metrics, render};
-use super::scrub::Demand;
-use super::store::Store;
+use super::metrics::{FileServerMetrics, render};
+use super::scrub::ScrubTrigger;
+use super::store::BlobStore;
 use super::transfer::blocking;
-use super::view::View;
+use super::view::MembershipView;
 use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::health::Health;
+use ringmaster_protocol::health::FileServerHealth;
 use ringmaster_protocol::problem::Code;
 
 /// A copy from another file server fails after this long without data.
-const STALL: Duration = Duration::from_secs(150);
+const COPY_STALL_TIMEOUT: Duration = Duration::from_secs(150);
 /// The requests with a JSON body are small.
 const MAX_JSON_BYTES: usize = 64 * 1024;
 /// Timeout for reading a JSON body.
@@ -55,35 +55,35 @@ const JSON_DEADLINE: Duration = Duration::from_secs(10);
 pub(super) const MAX_CHECKS: usize = 4;
 
 /// State shared by the request handlers.
-pub(super) struct Context {
-    pub(super) store: Arc<Store>,
-    pub(super) view: watch::Receiver<View>,
+pub(super) struct BlobApiContext {
+    pub(super) store: Arc<BlobStore>,
+    pub(super) view: watch::Receiver<MembershipView>,
     /// The peer URL of the directory node that has probed last.
     pub(super) prober: watch::Sender<String>,
-    pub(super) joining: Arc<Joining>,
+    pub(super) enrollment: Arc<FileServerEnrollment>,
     pub(super) generation: Arc<GenerationGuard>,
     pub(super) clock: SharedClock,
     pub(super) advertise: String,
     /// The client for fetching copies from other file servers.
     pub(super) peers: HttpBlobs,
-    pub(super) scrub: Demand,
+    pub(super) scrub: ScrubTrigger,
     pub(super) positions: Arc<PositionFile>,
     /// See [`MAX_CHECKS`].
     pub(super) checks: Semaphore,
     /// How long a member may pause in a transfer.
-    pub(super) pause: Duration,
-    pub(super) metrics: Arc<Metrics>,
+    pub(super) stall_timeout: Duration,
+    pub(super) metrics: Arc<FileServerMetrics>,
     pub(super) registry: Registry,
 }
 
-impl Context {
+impl BlobApiContext {
     /// Waits until load control admits an authorized data transfer.
-    async fn admit(&self, caller: &Caller) -> MeteredCall {
+    async fn admit(&self, caller: &BlobApiCaller) -> MeteredCall {
         self.metrics.load.admit(caller.traffic(), &self.clock).await
     }
 }
 
-pub(super) fn router(context: Arc<Context>) -> Router {
+pub(super) fn router(context: Arc<BlobApiContext>) -> Router {
     Router::new()
         .route("/blobs", get(blobs::inventory).post(batch::put))
         .route("/blobs/read", post(batch::read))
@@ -94,46 +94,46 @@ pub(super) fn router(context: Arc<Context>) -> Router {
         .route("/log-position", post(position::exchange))
         .route("/scrub", post(verify::scrub))
         .route("/healthz", get(healthz))
-        .fallback(unknown)
-        .method_not_allowed_fallback(other_method)
-        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), around))
+        .fallback(unknown_route)
+        .method_not_allowed_fallback(method_not_allowed)
+        .layer(axum::middleware::from_fn_with_state(Arc::clone(&context), middleware))
         .with_state(context)
 }
 
 /// Both steps share one layer, because each axum layer allocates for every request.
-async fn around(State(context): State<Arc<Context>>, request: Request, next: Next) -> Response {
+async fn middleware(State(context): State<Arc<BlobApiContext>>, request: Request, next: Next) -> Response {
     error::finish(&context, request, |request| generation::fence(&context, request, next)).await
 }
 
-async fn unknown() -> Failure {
-    Failure::new(
+async fn unknown_route() -> BlobApiError {
+    BlobApiError::new(
         Code::NotFound,
         "No such route: file servers serve only directory nodes, so send the request to a directory node.",
     )
 }
 
 /// Axum adds the `Allow` header.
-async fn other_method(method: AskedMethod) -> Response {
+async fn method_not_allowed(method: AskedMethod) -> Response {
     if method == AskedMethod::OPTIONS {
         return StatusCode::NO_CONTENT.into_response();
     }
     let detail = "Method not allowed: use one of the methods in the Allow header.";
-    Failure::new(Code::MethodNotAllowed, detail).into_response()
+    BlobApiError::new(Code::MethodNotAllowed, detail).into_response()
 }
 
 /// Reports this server's identity. Fails while the disk hangs, so that callers avoid the server.
-async fn healthz(State(context): State<Arc<Context>>) -> Response {
+async fn healthz(State(context): State<Arc<BlobApiContext>>) -> Response {
     let view = context.view.borrow().clone();
     if view.hangs {
-        return Failure::new(Code::Overloaded, "The disk does not respond: check it.").into_response();
+        return BlobApiError::new(Code::Overloaded, "The disk does not respond: check it.").into_response();
     }
     let (cluster_id, server_id) = view.bound.unzip();
     let url = context.advertise.clone();
-    Json(Health { status: "ok".to_owned(), url, cluster_id, server_id, epoch: view.epoch }).into_response()
+    Json(FileServerHealth { status: "ok".to_owned(), url, cluster_id, server_id, epoch: view.epoch }).into_response()
 }
 
 /// Renders the Prometheus metrics.
-pub(super) async fn metrics_page(context: &Context) -> Result<Bytes, String> {
+pub(super) async fn metrics_page(context: &BlobApiContext) -> Result<Bytes, String> {
     let (store, metrics) = (Arc::clone(&context.store), Arc::clone(&context.metrics));
     let epoch = context.view.borrow().epoch.map_or(0, |epoch| epoch.0);
     let measured = blocking(move || metrics.measure(&store, epoch)).await.map_err(|error| error.to_string())?;
@@ -143,10 +143,10 @@ pub(super) async fn metrics_page(context: &Context) -> Result<Bytes, String> {
 }
 
 /// Reads a small JSON body, ignoring its content type.
-async fn read_json<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
-    let invalid = |detail: String| Failure::new(Code::InvalidRequest, detail);
+async fn read_json<T: DeserializeOwned>(body: Body) -> Result<T, BlobApiError> {
+    let invalid = |detail: String| BlobApiError::new(Code::InvalidRequest, detail);
     let mut body = body.into_data_stream();
-    let bytes = tokio::time::timeout(JSON_DEADLINE, read_whole(&mut body, MAX_JSON_BYTES, JSON_DEADLINE))
+    let bytes = tokio::time::timeout(JSON_DEADLINE, read_body(&mut body, MAX_JSON_BYTES, JSON_DEADLINE))
         .await
         .map_err(|_| invalid(format!("The request body timed out: send it within {} s.", JSON_DEADLINE.as_secs())))??;
     serde_json::from_slice(&bytes)
@@ -154,21 +154,26 @@ async fn read_json<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
 }
 
 /// Reads a body of at most `max_bytes`. Fails if no data arrives for `stall_timeout`.
-async fn read_whole(body: &mut BodyDataStream, most: usize, pause: Duration) -> Result<Bytes, Failure> {
-    let invalid = |detail: String| Failure::new(Code::InvalidRequest, detail);
-    let mut whole = BytesMut::new();
+async fn read_body(
+    body: &mut BodyDataStream,
+    max_bytes: usize,
+    stall_timeout: Duration,
+) -> Result<Bytes, BlobApiError> {
+    let invalid = |detail: String| BlobApiError::new(Code::InvalidRequest, detail);
+    let mut buffer = BytesMut::new();
     loop {
-        let piece = tokio::time::timeout(pause, body.next()).await;
-        let piece = piece
-            .map_err(|_| invalid(format!("No data arrived for {} s: send the request again.", pause.as_secs())))?;
-        let Some(piece) = piece else { return Ok(whole.freeze()) };
-        let piece = piece.map_err(|error| invalid(format!("The request body was interrupted: {error}.")))?;
-        if whole.len() + piece.len() > most {
-            return Err(Failure::new(
+        let chunk = tokio::time::timeout(stall_timeout, body.next()).await;
+        let chunk = chunk.map_err(|_| {
+            invalid(format!("No data arrived for {} s: send the request again.", stall_timeout.as_secs()))
+        })?;
+        let Some(chunk) = chunk else { return Ok(buffer.freeze()) };
+        let chunk = chunk.map_err(|error| invalid(format!("The request body was interrupted: {error}.")))?;
+        if buffer.len() + chunk.len() > max_bytes {
+            return Err(BlobApiError::new(
                 Code::TooLarge,
-                format!("The request body is too large: send at most {most} bytes."),
+                format!("The request body is too large: send at most {max_bytes} bytes."),
             ));
         }
-        whole.extend_from_slice(&piece);
+        buffer.extend_from_slice(&chunk);
     }
 }

@@ -8,35 +8,36 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 
-use super::Context;
-use super::authorize::{Caller, authorize};
+use super::BlobApiContext;
+use super::authorize::{BlobApiCaller, authorize};
 use super::blobs::{invalid_query, parse_blob_id, receipt};
-use super::error::Failure;
+use super::error::BlobApiError;
 use crate::check::check;
-use crate::pace::Pace;
+use crate::throttle::ByteThrottle;
 use crate::transfer::blocking;
 use ringmaster_protocol::blob::VerifyQuery;
-use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::capability::CapabilityMethod;
 use ringmaster_protocol::problem::Code;
 
 pub(super) async fn verify(
-    State(context): State<Arc<Context>>,
+    State(context): State<Arc<BlobApiContext>>,
     Path(blob_id): Path<String>,
     query: Result<Query<VerifyQuery>, QueryRejection>,
-    caller: Caller,
-) -> Result<Response, Failure> {
+    caller: BlobApiCaller,
+) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
-    let granted = authorize(&context, &caller, Method::Verify, Some(blob_id)).await?;
+    let granted = authorize(&context, &caller, CapabilityMethod::Verify, Some(blob_id)).await?;
     // Without an epoch there is no receipt.
     granted.epoch()?;
     let Query(VerifyQuery { copy_id, bytes_per_second }) = query.map_err(invalid_query)?;
-    let _turn = context.checks.acquire().await.map_err(|error| Failure::new(Code::Internal, error.to_string()))?;
-    let mut pace = bytes_per_second.map(Pace::new);
+    let _permit =
+        context.checks.acquire().await.map_err(|error| BlobApiError::new(Code::Internal, error.to_string()))?;
+    let mut pace = bytes_per_second.map(ByteThrottle::new);
     let record = check(&context.store, blob_id, Some(copy_id), pace.as_mut()).await?;
     let store = Arc::clone(&context.store);
     let confirm = move || {
         // A disk that refuses writes must still confirm the copy, which may be the last one.
-        if let Err(error) = store.reaffirm(&record) {
+        if let Err(error) = store.rewrite_if_at_risk(&record) {
             tracing::warn!(%blob_id, %error, "cannot rewrite a copy that precedes unreadable pack records");
         }
         store.confirm(blob_id)
@@ -46,8 +47,11 @@ pub(super) async fn verify(
 }
 
 /// Starts a scrub of all copies at the maximum allowed rate.
-pub(super) async fn scrub(State(context): State<Arc<Context>>, caller: Caller) -> Result<Response, Failure> {
-    authorize(&context, &caller, Method::Scrub, None).await?;
-    context.scrub.make();
+pub(super) async fn scrub(
+    State(context): State<Arc<BlobApiContext>>,
+    caller: BlobApiCaller,
+) -> Result<Response, BlobApiError> {
+    authorize(&context, &caller, CapabilityMethod::Scrub, None).await?;
+    context.scrub.request();
     Ok(StatusCode::ACCEPTED.into_response())
 }

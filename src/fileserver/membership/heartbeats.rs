@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::{Event, Measured, Membership, held};
-use crate::calls::CallError;
-use crate::store::{HANGS, StoreError};
+use super::{DiskMeasurement, FileServerMembership, MembershipEvent, lock_identity};
+use crate::calls::DirectoryCallError;
+use crate::store::{BlobStoreError, HANG_TIMEOUT};
 use crate::transfer::blocking;
-use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, IDLE_LOAD};
+use ringmaster_protocol::registration::{HeartbeatRequest, HeartbeatResponse, IDLE_LOAD};
 
-impl Membership {
+impl FileServerMembership {
     /// Measures the disk on a blocking thread, so that a hung disk stops only the heartbeats.
     pub(super) fn measure(&mut self) {
         if let Some(since) = self.measuring {
-            if since.elapsed() >= HANGS && self.hangs(true) {
+            if since.elapsed() >= HANG_TIMEOUT && self.hangs(true) {
                 tracing::error!("the disk does not respond, so heartbeats are suspended: check the disk");
             }
             return;
@@ -27,12 +27,12 @@ impl Membership {
         self.measuring = Some(Instant::now());
         let (store, identity) = (Arc::clone(&self.store), Arc::clone(&self.identity));
         let measure = move || {
-            let (usage, doubts) = (store.usage()?, held(&identity).doubt().is_some());
-            Ok::<_, StoreError>(Measured { usage, damaged: store.damaged(), doubts })
+            let (usage, needs_verification) = (store.usage()?, lock_identity(&identity).unverified_writes().is_some());
+            Ok::<_, BlobStoreError>(DiskMeasurement { usage, damaged: store.damaged(), needs_verification })
         };
         self.pending.push(Box::pin(async move {
             let measured = blocking(measure).await;
-            Event::Measured(measured.ok().and_then(Result::ok))
+            MembershipEvent::Measured(measured.ok().and_then(Result::ok))
         }));
     }
 
@@ -41,24 +41,27 @@ impl Membership {
         self.view.send_if_modified(|view| std::mem::replace(&mut view.hangs, hangs) != hangs)
     }
 
-    pub(super) fn measured(&mut self, measured: Option<Measured>) {
+    pub(super) fn measured(&mut self, measured: Option<DiskMeasurement>) {
         self.measuring = None;
-        // A disk that cannot be measured fails the probes as well. Otherwise they would keep it up, and nothing would be repaired.
+        // A disk that cannot be measured fails the probes as well. Otherwise they would keep it up, and nothing would
+        // be repaired.
         if self.hangs(measured.is_none()) && measured.is_some() {
             tracing::info!("the disk responds again");
         }
-        let Some(Measured { usage, damaged, doubts }) = measured else {
+        let Some(DiskMeasurement { usage, damaged, needs_verification }) = measured else {
             if std::mem::replace(&mut self.measurable, false) {
                 tracing::error!("cannot read the disk's free space, so heartbeats are suspended: check the disk");
             }
             return;
         };
         self.measurable = true;
-        self.view.send_if_modified(|view| std::mem::replace(&mut view.doubts, doubts) != doubts);
+        self.view.send_if_modified(|view| {
+            std::mem::replace(&mut view.needs_verification, needs_verification) != needs_verification
+        });
         let Some((_, server_id, epoch)) = self.own() else { return };
         let load = self.metrics.load.percent();
         let request = Arc::new(HeartbeatRequest {
-            uuid: self.about.uuid,
+            uuid: self.register_request.uuid,
             server_id,
             epoch,
             capacity: usage.capacity,
@@ -66,28 +69,28 @@ impl Membership {
             used: usage.used,
             blobs: usage.blobs,
             errors: damaged,
-            doubts,
-            scrub: self.metrics.asked_scrub(),
+            doubts: needs_verification,
+            scrub: self.metrics.requested_scrub(),
             refusal: self.store.refusal().map(|why| why.as_ref().to_owned()),
-            authorities: self.calls.authorities(),
-            stops: self.stops,
+            authorities: self.calls.trusted_cas(),
+            stops: self.is_stopping,
             is_idle: load <= IDLE_LOAD,
             servers_revision: self.servers_revision,
         });
-        self.about.capacity = usage.capacity;
+        self.register_request.capacity = usage.capacity;
         for node in self.nodes.iter_mut().filter(|node| !node.waiting) {
             node.waiting = true;
             let (calls, url, request) = (self.calls.clone(), node.url.clone(), Arc::clone(&request));
             self.pending.push(Box::pin(async move {
-                let answer = calls.heartbeat(&url, &request, load).await;
-                Event::Beat { url, last: request.stops, answer }
+                let response = calls.heartbeat(&url, &request, load).await;
+                MembershipEvent::Heartbeat { url, last: request.stops, response }
             }));
         }
     }
 
-    /// A node probes when it misses heartbeats. If it is unknown here, all known nodes may have been replaced, and this server
-    /// would pass the probes forever without sending a heartbeat or an inventory.
-    pub(super) fn probed(&mut self) {
+    /// A node probes when it misses heartbeats. If it is unknown here, all known nodes may have been replaced, and this
+    /// server would pass the probes forever without sending a heartbeat or an inventory.
+    pub(super) fn on_probed(&mut self) {
         let known = self.nodes.iter().map(|node| node.url.clone());
         let urls: Vec<String> = std::iter::once(self.prober.borrow().clone()).chain(known).collect();
         if !urls[1..].iter().any(|url| url == urls[0].trim_end_matches('/')) {
@@ -95,22 +98,22 @@ impl Membership {
         }
     }
 
-    pub(super) fn beaten(&mut self, url: &str, answer: Result<HeartbeatAnswer, CallError>) {
+    pub(super) fn on_heartbeat_result(&mut self, url: &str, response: Result<HeartbeatResponse, DirectoryCallError>) {
         let Some(node) = self.nodes.iter_mut().find(|node| node.url == url) else { return };
         node.waiting = false;
-        let was = node.reachable.replace(answer.is_ok());
-        match answer {
+        let was_reachable = node.reachable.replace(response.is_ok());
+        match response {
             Err(error) => {
                 self.metrics.heartbeats_failed.inc();
-                if was != Some(false) {
+                if was_reachable != Some(false) {
                     tracing::warn!(node = url, %error, "a directory node does not accept heartbeats");
                 }
             }
-            Ok(answer) => {
-                if was == Some(false) {
+            Ok(response) => {
+                if was_reachable == Some(false) {
                     tracing::info!(node = url, "the directory node accepts heartbeats again");
                 }
-                self.told(url, answer);
+                self.apply_heartbeat_response(url, response);
             }
         }
     }

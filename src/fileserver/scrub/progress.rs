@@ -8,30 +8,30 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::hooks::tuned_delay;
-use crate::store::{CopyRecord, Swept};
+use crate::store::{CopyRecord, SegmentScrubStats};
 use ringmaster_platform::fs;
 use ringmaster_types::{BlobId, CopyId};
 
 const FILE: &str = "scrub.json";
 
 /// Minimum interval between saves during a pass.
-fn period() -> Duration {
+fn save_interval() -> Duration {
     tuned_delay("scrub progress period", 60_000, 1..=2_000)
 }
 
 /// Times are milliseconds since the Unix epoch by this machine's wall clock.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(super) struct ScrubProgress {
     /// The start of the latest pass, finished or not.
     pub(super) begun_wall_ms: Option<u64>,
     /// The end of the last completed pass.
     pub(super) completed_wall_ms: Option<u64>,
-    pub(super) pass: Option<Pass>,
+    pub(super) pass: Option<ActiveScrubPass>,
 }
 
 /// The position and counters of a pass in progress.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Pass {
+pub(super) struct ActiveScrubPass {
     pub(super) begun_wall_ms: u64,
     /// Whether the pass was explicitly requested.
     pub(super) demanded: bool,
@@ -54,11 +54,11 @@ pub(super) struct Pass {
     pub(super) damaged: u64,
 }
 
-impl Progress {
+impl ScrubProgress {
     /// Begins a pass at the first blob, replacing any pass in progress.
     pub(super) fn begin(&mut self, now_wall_ms: u64, demanded: bool) {
         self.begun_wall_ms = Some(now_wall_ms);
-        self.pass = Some(Pass {
+        self.pass = Some(ActiveScrubPass {
             begun_wall_ms: now_wall_ms,
             demanded,
             after: None,
@@ -89,7 +89,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn seen(&mut self, blob_id: BlobId, damaged: u64) {
+    pub(super) fn record_blob(&mut self, blob_id: BlobId, damaged: u64) {
         if let Some(pass) = &mut self.pass {
             pass.after = Some(blob_id);
             pass.blobs += 1;
@@ -97,31 +97,31 @@ impl Progress {
         }
     }
 
-    pub(super) fn swept(&mut self, found: &Swept) {
+    pub(super) fn record_segment(&mut self, stats: &SegmentScrubStats) {
         if let Some(pass) = &mut self.pass {
-            pass.segment = Some(found.segment);
-            pass.blobs += found.copies;
-            pass.bytes += found.bytes;
-            pass.damaged += found.damaged;
+            pass.segment = Some(stats.segment);
+            pass.blobs += stats.copies;
+            pass.bytes += stats.bytes;
+            pass.damaged += stats.damaged;
         }
     }
 
-    pub(super) fn finish(&mut self, now_wall_ms: u64) -> Option<Pass> {
+    pub(super) fn finish(&mut self, now_wall_ms: u64) -> Option<ActiveScrubPass> {
         self.completed_wall_ms = Some(now_wall_ms);
         self.pass.take()
     }
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct ProgressFile {
+pub(super) struct ScrubProgressFile {
     path: PathBuf,
     temporary: PathBuf,
     saved: Instant,
 }
 
-impl ProgressFile {
+impl ScrubProgressFile {
     /// A missing or corrupt file is treated as no progress.
-    pub(super) fn open(data_dir: &Path) -> (Self, Progress) {
+    pub(super) fn open(data_dir: &Path) -> (Self, ScrubProgress) {
         let path = data_dir.join(FILE);
         let progress = fs::read(&path).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let temporary = data_dir.join(format!("{FILE}.tmp"));
@@ -129,15 +129,15 @@ impl ProgressFile {
     }
 
     pub(super) fn is_due(&self) -> bool {
-        self.saved.elapsed() >= period()
+        self.saved.elapsed() >= save_interval()
     }
 
-    pub(super) fn was_saved(&mut self) {
+    pub(super) fn mark_saved(&mut self) {
         self.saved = Instant::now();
     }
 
     /// Does not sync: progress lost in a power cut only causes data to be read again.
-    pub(super) fn write(&self, progress: &Progress) -> std::io::Result<()> {
+    pub(super) fn write(&self, progress: &ScrubProgress) -> std::io::Result<()> {
         let mut file = fs::private().create(true).truncate(true).open(&self.temporary)?;
         file.write_all(&serde_json::to_vec(progress)?)?;
         fs::rename(&self.temporary, &self.path)
@@ -149,17 +149,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_that_is_bent() {
+    fn fuzz_progress_file() {
         let dir = tempfile::TempDir::new().expect("a temporary directory");
-        let mut progress = Progress::default();
+        let mut progress = ScrubProgress::default();
         progress.begin(7, true);
-        progress.seen(BlobId(9), 1);
+        progress.record_blob(BlobId(9), 1);
         let valid = serde_json::to_vec(&progress).expect("it can be written");
         ringmaster_testkit::fuzz::try_bytes(&[valid], |bytes| {
             std::fs::write(dir.path().join(FILE), bytes).expect("written");
-            let (file, progress) = ProgressFile::open(dir.path());
+            let (file, progress) = ScrubProgressFile::open(dir.path());
             file.write(&progress).expect("written");
-            let again = ProgressFile::open(dir.path()).1;
+            let again = ScrubProgressFile::open(dir.path()).1;
             assert_eq!(serde_json::to_vec(&again).ok(), serde_json::to_vec(&progress).ok());
         });
     }

@@ -1,7 +1,7 @@
 //! Direct I/O for large copies. It takes a tenth of the CPU time of filling the page cache, and evicts nothing from it.
 //!
-//! Only aligned parts go this way. The end of a copy and its trailer use the page cache, so that the file needs no padding. So
-//! does any transfer that the file system refuses.
+//! Only aligned parts go this way. The end of a copy and its trailer use the page cache, so that the file needs no
+//! padding. So does any transfer that the file system refuses.
 
 use std::io;
 use std::ops::Range;
@@ -10,19 +10,20 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use crate::buffer::Buffer;
-use crate::hooks::{RarePath, tuned_count};
+use crate::buffer::AlignedBuffer;
+use crate::hooks::{FileServerRarePath, tuned_count};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{DIRECT_ALIGNMENT, File};
 
-/// In bytes per second: more than a SATA link delivers. The network cannot take much more, so such a disk needs no cache.
-const FAST: u64 = 700 * 1024 * 1024;
+/// In bytes per second: more than a SATA link delivers. The network cannot take much more, so such a disk needs no
+/// cache.
+const FAST_DISK_RATE: u64 = 700 * 1024 * 1024;
 /// A disk counts as slow after this many slow reads in a row. A few may be due to busy processors.
 const SLOW_READS: u32 = 64;
 /// One of this many reads of a slow disk is direct, to notice that it was only busy.
 const PROBE_INTERVAL: u32 = 32;
 /// A disk with an IOPS quota is fast until the quota is spent, and then blocks a read for about this long or longer.
-const STALL: Duration = Duration::from_millis(40);
+const STALL_THRESHOLD: Duration = Duration::from_millis(40);
 /// Reads that use the page cache after a stall. Far fewer than 1 % of all reads then stall for want of the cache.
 const CACHED_AFTER_STALL: u32 = 1024;
 
@@ -35,7 +36,7 @@ fn min_bytes() -> usize {
 fn unless_refused(result: io::Result<usize>) -> io::Result<Option<usize>> {
     match result {
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::INVAL | Errno::OPNOTSUPP | Errno::NOSYS)) => {
-            RarePath::DirectIoRefused.reached();
+            FileServerRarePath::DirectIoRefused.reached();
             Ok(None)
         }
         result => result.map(Some),
@@ -50,47 +51,48 @@ pub(super) fn writable(bytes: &[u8], offset: u64) -> &[u8] {
     if is_aligned && length >= min_bytes() { &bytes[..length] } else { &[] }
 }
 
-/// Writes `bytes`, the first `direct` of them directly if the file system allows it. Returns how many were written directly.
+/// Writes `bytes`, the first `direct` of them directly if the file system allows it. Returns how many were written
+/// directly.
 pub(super) fn write(file: &File, bytes: &[u8], direct: usize, offset: u64) -> io::Result<usize> {
     let written = match direct {
         0 => 0,
         _ => unless_refused(file.write_direct_at(&bytes[..direct], offset))?.unwrap_or(0),
     };
     if written > 0 {
-        RarePath::DirectWrite.reached();
+        FileServerRarePath::DirectWrite.reached();
     }
     file.write_all_at(&bytes[written..], offset + written as u64)?;
     Ok(written)
 }
 
-/// Reads the large copies of one disk: directly while it is fast, and otherwise through the page cache, which spares a slow disk
-/// the popular files and reads ahead.
+/// Reads the large copies of one disk: directly while it is fast, and otherwise through the page cache, which spares a
+/// slow disk the popular files and reads ahead.
 #[derive(Debug, Default)]
-pub(super) struct Reads {
+pub(super) struct AdaptiveDirectReads {
     /// Large reads since the last fast one.
     slow: AtomicU32,
     /// The remaining reads of [`CACHED_AFTER_STALL`].
     cached: AtomicU32,
 }
 
-impl Reads {
-    /// Reads exactly `range`, which begins at a chunk boundary. A read `for_repair` is direct on a slow disk too: nobody reads it
-    /// again, and read-ahead would take the disk's operations in bursts.
+impl AdaptiveDirectReads {
+    /// Reads exactly `range`, which begins at a chunk boundary. A read `for_repair` is direct on a slow disk too:
+    /// nobody reads it again, and read-ahead would take the disk's operations in bursts.
     pub(super) fn read(
         &self,
         clock: &SharedClock,
         file: &File,
         range: &Range<u64>,
         for_repair: bool,
-    ) -> io::Result<Buffer> {
+    ) -> io::Result<AlignedBuffer> {
         let length = (range.end - range.start) as usize;
-        let mut buffer = Buffer::with_len(length.next_multiple_of(DIRECT_ALIGNMENT));
+        let mut buffer = AlignedBuffer::with_len(length.next_multiple_of(DIRECT_ALIGNMENT));
         let mut read = 0;
         if length >= min_bytes() && (for_repair || self.is_next_direct()) {
-            let began = clock.monotonic();
+            let started = clock.monotonic();
             if let Some(bytes) = unless_refused(file.read_direct_at(&mut buffer, range.start))? {
-                RarePath::DirectRead.reached();
-                self.record(bytes, clock.monotonic().saturating_sub(began));
+                FileServerRarePath::DirectRead.reached();
+                self.record(bytes, clock.monotonic().saturating_sub(started));
                 read = bytes.min(length);
             }
         }
@@ -108,9 +110,9 @@ impl Reads {
     }
 
     fn record(&self, bytes: usize, elapsed: Duration) {
-        if elapsed <= Duration::from_micros(bytes as u64 * 1_000_000 / FAST) {
+        if elapsed <= Duration::from_micros(bytes as u64 * 1_000_000 / FAST_DISK_RATE) {
             self.slow.store(0, Ordering::Relaxed);
-        } else if elapsed >= STALL {
+        } else if elapsed >= STALL_THRESHOLD {
             self.cached.store(CACHED_AFTER_STALL, Ordering::Relaxed);
         }
     }
@@ -125,8 +127,8 @@ mod tests {
 
     const MIB: usize = 1024 * 1024;
 
-    fn aligned(length: usize) -> Buffer {
-        let mut buffer = Buffer::with_capacity(length);
+    fn aligned(length: usize) -> AlignedBuffer {
+        let mut buffer = AlignedBuffer::with_capacity(length);
         buffer.fill(&(0..length).map(|at| (at % 251) as u8).collect::<Vec<u8>>());
         buffer
     }
@@ -142,11 +144,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_direct_io_is_written_and_read_all_the_same() {
+    fn works_without_direct_io_support() {
         // The kernel refuses O_DIRECT on a character device, as on a file system that lacks it.
         let file = File::options().read(true).write(true).open("/dev/zero").expect("opened");
         assert_eq!(write(&file, &aligned(MIB), MIB, 0).expect("written"), 0);
-        let read = Reads::default().read(&SharedClock::system(), &file, &(0..MIB as u64), false).expect("read");
+        let read =
+            AdaptiveDirectReads::default().read(&SharedClock::system(), &file, &(0..MIB as u64), false).expect("read");
         assert!(read[..] == vec![0; MIB]);
     }
 
@@ -157,15 +160,15 @@ mod tests {
         // The odd offset stands for a disk that needs a larger alignment.
         let bytes = aligned(MIB);
         write(&file, &bytes, MIB, 1).expect("written");
-        let read = |range| Reads::default().read(&SharedClock::system(), &file, &range, false);
+        let read = |range| AdaptiveDirectReads::default().read(&SharedClock::system(), &file, &range, false);
         assert!(read(1..MIB as u64 + 1).expect("read")[..] == bytes[..]);
         assert_eq!(read(0..MIB as u64 + 2).err().map(|error| error.kind()), Some(ErrorKind::UnexpectedEof));
     }
 
     #[test]
     fn a_fast_disk_that_stalls_is_read_through_the_page_cache_for_a_while() {
-        let reads = Reads::default();
-        reads.record(MIB, STALL);
+        let reads = AdaptiveDirectReads::default();
+        reads.record(MIB, STALL_THRESHOLD);
         reads.record(MIB, Duration::ZERO);
         assert!((0..CACHED_AFTER_STALL).all(|_| !reads.is_next_direct()));
         assert!(reads.is_next_direct());
@@ -173,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_slow_disk_is_read_through_the_page_cache_until_a_probe_is_fast() {
-        let reads = Reads::default();
+        let reads = AdaptiveDirectReads::default();
         let direct_reads = |count: u32, millis: u64| {
             let direct = (0..count).filter(|_| reads.is_next_direct());
             direct.map(|_| reads.record(MIB, Duration::from_millis(millis))).fold(0, |count, ()| count + 1)

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use rustix::io::Errno;
 
-use super::StoreError;
+use super::BlobStoreError;
 use ringmaster_platform::fs::{self, File};
 
 /// The size and free space of a file system, in bytes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Space {
+pub(super) struct UsableDiskSpace {
     pub(super) total: u64,
     pub(super) free: u64,
     /// The file system is mounted read-only.
@@ -19,18 +19,22 @@ pub(super) struct Space {
 }
 
 /// With fewer free inodes the file system counts as full, because this many writers may each need one.
-const LEAST_INODES: u64 = 256;
+const MIN_FREE_INODES: u64 = 256;
 
-pub(super) fn space(dir: &Path) -> Result<Space, StoreError> {
+pub(super) fn space(dir: &Path) -> Result<UsableDiskSpace, BlobStoreError> {
     let stat = fs::space(dir).map_err(failed("cannot measure the free space of", dir))?;
     // File systems that allocate inodes dynamically report a total of 0.
-    let out_of_inodes = stat.total_inodes > 0 && stat.free_inodes < LEAST_INODES.min(stat.total_inodes / 100);
-    Ok(Space { total: stat.total, free: if out_of_inodes { 0 } else { stat.free }, read_only: stat.read_only })
+    let out_of_inodes = stat.total_inodes > 0 && stat.free_inodes < MIN_FREE_INODES.min(stat.total_inodes / 100);
+    Ok(UsableDiskSpace {
+        total: stat.total,
+        free: if out_of_inodes { 0 } else { stat.free },
+        read_only: stat.read_only,
+    })
 }
 
 /// Preallocates a range of a file. Does nothing if the file system lacks support.
-pub(super) fn preallocate(file: &File, path: &Path, part: Range<u64>) -> Result<(), StoreError> {
-    match file.preallocate(part) {
+pub(super) fn preallocate(file: &File, path: &Path, range: Range<u64>) -> Result<(), BlobStoreError> {
+    match file.preallocate(range) {
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL)) => {
             Ok(())
         }
@@ -38,12 +42,12 @@ pub(super) fn preallocate(file: &File, path: &Path, part: Range<u64>) -> Result<
     }
 }
 
-pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
+pub(super) fn rename(from: &Path, to: &Path) -> Result<(), BlobStoreError> {
     fs::rename(from, to).map_err(failed("cannot rename a file to", to))
 }
 
 /// Removes a file, and returns whether it existed.
-pub(super) fn remove(path: &Path) -> Result<bool, StoreError> {
+pub(super) fn remove(path: &Path) -> Result<bool, BlobStoreError> {
     match fs::remove_file(path) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
@@ -51,17 +55,17 @@ pub(super) fn remove(path: &Path) -> Result<bool, StoreError> {
     }
 }
 
-pub(super) fn exists(path: &Path) -> Result<bool, StoreError> {
+pub(super) fn exists(path: &Path) -> Result<bool, BlobStoreError> {
     fs::try_exists(path).map_err(failed("cannot check for", path))
 }
 
 /// Adds the operation and path to an I/O error. A full disk becomes `Full`.
-pub(super) fn failed<'a>(doing: &'a str, path: &'a Path) -> impl FnOnce(io::Error) -> StoreError + 'a {
+pub(super) fn failed<'a>(doing: &'a str, path: &'a Path) -> impl FnOnce(io::Error) -> BlobStoreError + 'a {
     move |error| {
         if is_full(&error) {
-            return StoreError::Full;
+            return BlobStoreError::Full;
         }
-        StoreError::Io { doing: format!("{doing} {}", path.display()), error }
+        BlobStoreError::Io { doing: format!("{doing} {}", path.display()), error }
     }
 }
 
@@ -71,11 +75,11 @@ pub(super) fn is_damage(error: &io::Error) -> bool {
 }
 
 /// Starts writeback of a range without waiting. The next sync reports any failure.
-pub(super) fn begin_writing(file: &File, part: Range<u64>) {
+pub(super) fn start_writeback(file: &File, range: Range<u64>) {
     // When asked to evict dirty pages, Linux starts their writeback and keeps them. `sync_file_range` would need
     // `unsafe`.
-    if !part.is_empty() {
-        file.forget_cached(part.start, part.end - part.start);
+    if !range.is_empty() {
+        file.forget_cached(range.start, range.end - range.start);
     }
 }
 

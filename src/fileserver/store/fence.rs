@@ -1,8 +1,8 @@
 //! Takes a disk out of service after a failed sync.
 //!
 //! A failed sync leaves it unknown which pages reached the disk, and the kernel reports the failure only once: a second
-//! attempt would succeed for lost data. So every later sync of that store fails, which prevents any further receipt, and its
-//! file server stops. The next one on that disk verifies its copies as after a crash.
+//! attempt would succeed for lost data. So every later sync of that store fails, which prevents any further receipt,
+//! and its file server stops. The next one on that disk verifies its copies as after a crash.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{StoreError, disk};
-use crate::hooks::RarePath;
+use super::{BlobStoreError, disk};
+use crate::hooks::FileServerRarePath;
 use ringmaster_platform::fs::{self, File};
 
 /// An empty file in the data directory, from a failed sync until the next start. It needs no sync of its own, because a
@@ -21,14 +21,14 @@ const MARKER: &str = "sync-failed";
 
 /// Every sync of a store's data goes through its fence. Clones share their state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Fence {
+pub(crate) struct SyncFence {
     closed: CancellationToken,
     /// Stands in for the marker, which the disk may refuse, for as long as the process lives.
     has_failed: Arc<AtomicBool>,
     marker: Option<Arc<PathBuf>>,
 }
 
-impl Fence {
+impl SyncFence {
     /// An open fence for the next store on the same disk. The previous store stays fenced.
     pub(crate) fn renewed(&self, data_dir: &Path) -> Self {
         let marker = Some(Arc::new(data_dir.join(MARKER)));
@@ -39,10 +39,13 @@ impl Fence {
     ///
     /// # Errors
     /// If `mark_crashed` fails, or the marker cannot be examined or removed.
-    pub(crate) fn hand_over(&self, distrust: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+    pub(crate) fn take_previous_failure(
+        &self,
+        mark_crashed: impl FnOnce() -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
         let Some(marker) = &self.marker else { return Ok(()) };
         if self.has_failed.load(Ordering::SeqCst) || disk::exists(marker)? {
-            distrust()?;
+            mark_crashed()?;
             disk::remove(marker)?;
             self.has_failed.store(false, Ordering::SeqCst);
         }
@@ -64,37 +67,37 @@ impl Fence {
     /// Makes a file durable. A disk that is full or has become read-only is not fenced: the file is discarded before it
     /// is acknowledged.
     #[track_caller]
-    pub(super) fn sync_file(&self, file: &File, path: &Path) -> Result<(), StoreError> {
-        self.judge_file(file.sync_all(), path)
+    pub(super) fn sync_file(&self, file: &File, path: &Path) -> Result<(), BlobStoreError> {
+        self.check_file_sync(file.sync_all(), path)
     }
 
     /// As [`Self::sync_file`], without the metadata that reading does not need.
     #[track_caller]
-    pub(super) fn sync_data(&self, file: &File, path: &Path) -> Result<(), StoreError> {
-        self.judge_file(file.sync_data(), path)
+    pub(super) fn sync_data(&self, file: &File, path: &Path) -> Result<(), BlobStoreError> {
+        self.check_file_sync(file.sync_data(), path)
     }
 
-    /// Opens a directory whose names are about to change. Opening it afterwards could fail for lack of descriptors, and a retry
-    /// would then find the change and take it for durable.
-    pub(super) fn names<'a>(&'a self, path: &'a Path) -> Result<Names<'a>, StoreError> {
-        Ok(Names { dir: File::open(path).map_err(disk::failed("cannot open", path))?, path, fence: self })
+    /// Opens a directory whose names are about to change. Opening it afterwards could fail for lack of descriptors, and
+    /// a retry would then find the change and take it for durable.
+    pub(super) fn open_dir<'a>(&'a self, path: &'a Path) -> Result<DirSyncHandle<'a>, BlobStoreError> {
+        Ok(DirSyncHandle { dir: File::open(path).map_err(disk::failed("cannot open", path))?, path, fence: self })
     }
 
-    fn judge_file(&self, synced: io::Result<()>, path: &Path) -> Result<(), StoreError> {
+    fn check_file_sync(&self, synced: io::Result<()>, path: &Path) -> Result<(), BlobStoreError> {
         match synced {
             Err(error) if disk::is_full(&error) || error.kind() == ErrorKind::ReadOnlyFilesystem => {
                 Err(disk::failed("cannot sync", path)(error))
             }
-            synced => self.judge(synced, path),
+            synced => self.check_sync(synced, path),
         }
     }
 
     /// The fence is examined after the sync, because a concurrent one may have consumed the error.
-    fn judge(&self, synced: io::Result<()>, path: &Path) -> Result<(), StoreError> {
+    fn check_sync(&self, synced: io::Result<()>, path: &Path) -> Result<(), BlobStoreError> {
         if let Err(error) = synced {
             self.close(path, &error);
         }
-        if self.is_closed() { Err(StoreError::Refused(Arc::from("a sync has failed"))) } else { Ok(()) }
+        if self.is_closed() { Err(BlobStoreError::Refused(Arc::from("a sync has failed"))) } else { Ok(()) }
     }
 
     fn close(&self, path: &Path, error: &io::Error) {
@@ -103,7 +106,7 @@ impl Fence {
         }
         self.has_failed.store(true, Ordering::SeqCst);
         self.closed.cancel();
-        RarePath::SyncFailed.reached();
+        FileServerRarePath::SyncFailed.reached();
         tracing::error!(
             path = %path.display(),
             %error,
@@ -118,29 +121,29 @@ impl Fence {
 }
 
 /// An open directory whose entries can be synced. See [`SyncFence::open_dir`].
-pub(super) struct Names<'a> {
+pub(super) struct DirSyncHandle<'a> {
     dir: File,
     path: &'a Path,
-    fence: &'a Fence,
+    fence: &'a SyncFence,
 }
 
-impl Names<'_> {
+impl DirSyncHandle<'_> {
     /// Makes the directory entries durable.
     #[track_caller]
-    pub(super) fn sync(&self) -> Result<(), StoreError> {
+    pub(super) fn sync(&self) -> Result<(), BlobStoreError> {
         #[cfg(test)]
         SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
-        self.fence.judge(self.dir.sync_all(), self.path)
+        self.fence.check_sync(self.dir.sync_all(), self.path)
     }
 
     /// As [`Self::sync`], for a caller that has changed nothing. A disk that has become read-only still serves it.
     #[track_caller]
-    pub(super) fn sync_if_writable(&self) -> Result<(), StoreError> {
+    pub(super) fn sync_if_writable(&self) -> Result<(), BlobStoreError> {
         #[cfg(test)]
         SYNCED.with_borrow_mut(|synced| synced.push(self.path.to_owned()));
         match self.dir.sync_all() {
-            Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => self.fence.judge(Ok(()), self.path),
-            synced => self.fence.judge(synced, self.path),
+            Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => self.fence.check_sync(Ok(()), self.path),
+            synced => self.fence.check_sync(synced, self.path),
         }
     }
 }
@@ -157,39 +160,40 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::store::{NewCopy, Room, Store};
+    use crate::store::{BlobStore, BlobStoreOptions, NewCopy};
     use ringmaster_platform::clock::SharedClock;
     use ringmaster_types::{BlobId, CopyId};
 
-    fn put(store: &Arc<Store>, blob: u128, length: usize) -> Result<(), StoreError> {
+    fn put(store: &Arc<BlobStore>, blob: u128, length: usize) -> Result<(), BlobStoreError> {
         let new = NewCopy { blob_id: BlobId(blob), copy_id: CopyId(1), length: Some(length as u64), replaces: None };
         let mut writer = store.begin(new)?;
         writer.write(&vec![7; length])?;
         writer.commit().map(drop)
     }
 
-    fn distrusts(fence: &Fence) -> bool {
+    fn reports_failure(fence: &SyncFence) -> bool {
         let mut is_called = false;
-        let distrust = || {
+        let mark_crashed = || {
             is_called = true;
             Ok(())
         };
-        fence.hand_over(distrust).unwrap();
+        fence.take_previous_failure(mark_crashed).unwrap();
         is_called
     }
 
     #[test]
     fn no_copy_is_acknowledged_after_a_failed_sync() {
         let dir = TempDir::new().unwrap();
-        let (fence, room) = (Fence::default().renewed(dir.path()), Room { capacity: None, pack_below: 100 });
-        let store = Store::open_behind(fence.clone(), dir.path(), room, SharedClock::system()).unwrap();
+        let (fence, options) =
+            (SyncFence::default().renewed(dir.path()), BlobStoreOptions { capacity: None, pack_below: 100 });
+        let store = BlobStore::open_with_fence(fence.clone(), dir.path(), options, SharedClock::system()).unwrap();
         put(&store, 1, 1000).unwrap();
-        assert!(matches!(fence.judge_file(Err(Errno::NOSPC.into()), dir.path()), Err(StoreError::Full)));
+        assert!(matches!(fence.check_file_sync(Err(Errno::NOSPC.into()), dir.path()), Err(BlobStoreError::Full)));
         put(&store, 2, 10).unwrap();
 
-        fence.judge_file(Err(Errno::IO.into()), dir.path()).unwrap_err();
+        fence.check_file_sync(Err(Errno::IO.into()), dir.path()).unwrap_err();
         for (blob, length) in [(1, 1000), (3, 1000), (4, 10)] {
-            assert!(matches!(put(&store, blob, length), Err(StoreError::Refused(_))), "blob {blob}");
+            assert!(matches!(put(&store, blob, length), Err(BlobStoreError::Refused(_))), "blob {blob}");
         }
     }
 
@@ -199,7 +203,7 @@ mod tests {
         let [a, b, aside] = ["a", "b", "aside"].map(|name| dir.path().join(name));
         let [store, _other] = [&a, &b].map(|path| {
             std::fs::create_dir(path).unwrap();
-            Store::open(path, Room { capacity: None, pack_below: 100 }, SharedClock::system()).unwrap()
+            BlobStore::open(path, BlobStoreOptions { capacity: None, pack_below: 100 }, SharedClock::system()).unwrap()
         });
         put(&store, 1, 1000).unwrap();
         for (from, to) in [(&a, &aside), (&b, &a), (&aside, &b)] {
@@ -213,15 +217,15 @@ mod tests {
     #[test]
     fn the_failure_reaches_the_next_start_by_the_marker_or_from_memory() {
         let dir = TempDir::new().unwrap();
-        let fence = Fence::default().renewed(dir.path());
-        assert!(!distrusts(&fence));
+        let fence = SyncFence::default().renewed(dir.path());
+        assert!(!reports_failure(&fence));
         fence.close(dir.path(), &Errno::IO.into());
-        let restarted = Fence::default().renewed(dir.path());
-        restarted.hand_over(|| anyhow::bail!("the disk still fails")).unwrap_err();
-        assert!(distrusts(&restarted) && !distrusts(&restarted));
+        let restarted = SyncFence::default().renewed(dir.path());
+        restarted.take_previous_failure(|| anyhow::bail!("the disk still fails")).unwrap_err();
+        assert!(reports_failure(&restarted) && !reports_failure(&restarted));
 
         let reopened = fence.renewed(dir.path());
-        assert!(distrusts(&reopened) && !distrusts(&reopened), "the marker is gone by now");
+        assert!(reports_failure(&reopened) && !reports_failure(&reopened), "the marker is gone by now");
         assert!(fence.is_closed() && !reopened.is_closed());
     }
 }

@@ -3,12 +3,12 @@
 use super::layout::{self, blob_in, position};
 use super::recovery::files_of;
 use super::trailer::CopyRecord;
-use super::{Store, StoreError, disk};
+use super::{BlobStore, BlobStoreError, disk};
 use ringmaster_types::BlobId;
 
 /// One blob of a listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Listed {
+pub(crate) struct ListedBlob {
     pub(crate) blob_id: BlobId,
     /// The blob's size; possibly an estimate if the record is damaged.
     pub(crate) size: u64,
@@ -16,13 +16,13 @@ pub(crate) struct Listed {
     pub(crate) record: Option<CopyRecord>,
 }
 
-impl Store {
+impl BlobStore {
     /// Returns up to `limit` blobs with ids after `after`, in ascending order, and whether there may be more.
     /// Concurrent changes may or may not be reflected.
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn list(&self, after: Option<BlobId>, limit: usize) -> Result<(Vec<Listed>, bool), StoreError> {
+    pub(crate) fn list(&self, after: Option<BlobId>, limit: usize) -> Result<(Vec<ListedBlob>, bool), BlobStoreError> {
         let mut listed = Vec::new();
         let more = self.walk(after, true, |blob_id| {
             if listed.len() == limit {
@@ -38,7 +38,7 @@ impl Store {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn ids_in_files(&self, after: Option<BlobId>, limit: usize) -> Result<Vec<BlobId>, StoreError> {
+    pub(crate) fn ids_in_files(&self, after: Option<BlobId>, limit: usize) -> Result<Vec<BlobId>, BlobStoreError> {
         let mut ids = Vec::new();
         self.walk(after, false, |blob_id| {
             if ids.len() == limit {
@@ -56,8 +56,8 @@ impl Store {
         &self,
         after: Option<BlobId>,
         with_packed: bool,
-        mut visit: impl FnMut(BlobId) -> Result<bool, StoreError>,
-    ) -> Result<bool, StoreError> {
+        mut visit: impl FnMut(BlobId) -> Result<bool, BlobStoreError>,
+    ) -> Result<bool, BlobStoreError> {
         let first = after.map_or((0, 0), position);
         for shard in layout::shards().skip(usize::from(first.0)) {
             let has_files = disk::exists(&self.layout.shard(shard))?;
@@ -79,7 +79,7 @@ impl Store {
         at: (u8, u8),
         (has_files, with_packed): (bool, bool),
         after: Option<BlobId>,
-    ) -> Result<Vec<BlobId>, StoreError> {
+    ) -> Result<Vec<BlobId>, BlobStoreError> {
         let files = if has_files { files_of(&self.layout.leaf(at.0, at.1))? } else { Vec::new() };
         let packed = if with_packed { self.packs.copies(&layout::ids_of(at.0, at.1))? } else { Vec::new() };
         let mut ids: Vec<BlobId> = packed.into_iter().map(|(blob_id, _)| blob_id).collect();
@@ -90,12 +90,12 @@ impl Store {
         Ok(ids)
     }
 
-    fn describe(&self, blob_id: BlobId) -> Result<Option<Listed>, StoreError> {
+    fn describe(&self, blob_id: BlobId) -> Result<Option<ListedBlob>, BlobStoreError> {
         match self.head(blob_id) {
-            Ok(record) => Ok(Some(Listed { blob_id, size: record.size, record: Some(record) })),
-            Err(StoreError::Missing) => Ok(None),
-            Err(StoreError::Damaged { .. }) => {
-                Ok(Some(Listed { blob_id, size: self.data_bytes(blob_id).unwrap_or(0), record: None }))
+            Ok(record) => Ok(Some(ListedBlob { blob_id, size: record.size, record: Some(record) })),
+            Err(BlobStoreError::Missing) => Ok(None),
+            Err(BlobStoreError::Damaged { .. }) => {
+                Ok(Some(ListedBlob { blob_id, size: self.data_bytes(blob_id).unwrap_or(0), record: None }))
             }
             Err(error) => Err(error),
         }

@@ -15,7 +15,7 @@
 use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 
-use super::{Fence, StoreError, disk};
+use super::{BlobStoreError, SyncFence, disk};
 use ringmaster_platform::fs::{self, DirEntry};
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId};
@@ -23,7 +23,8 @@ use ringmaster_types::{BlobId, CopyId};
 /// Maximum number of leaf directories per shard.
 pub(super) const MAX_LEAVES: usize = 16;
 
-/// The leading bits of a blob id that select its shard. The simulator has fewer directories, because each inventory lists all.
+/// The leading bits of a blob id that select its shard. The simulator has fewer directories, because each inventory
+/// lists all.
 fn shard_bits() -> u32 {
     tuned("blob shard bits", 8, 1..=2) as u32
 }
@@ -48,16 +49,21 @@ pub(super) fn positions() -> impl Iterator<Item = (u8, u8)> {
 }
 
 #[derive(Debug)]
-pub(super) struct Layout {
+pub(super) struct BlobStoreLayout {
     pub(super) blobs: PathBuf,
     pub(super) tmp: PathBuf,
     pub(super) packs: PathBuf,
-    pub(super) fence: Fence,
+    pub(super) fence: SyncFence,
 }
 
-impl Layout {
+impl BlobStoreLayout {
     pub(super) fn new(root: &Path) -> Self {
-        Self { blobs: root.join("blobs"), tmp: root.join("tmp"), packs: root.join("packs"), fence: Fence::default() }
+        Self {
+            blobs: root.join("blobs"),
+            tmp: root.join("tmp"),
+            packs: root.join("packs"),
+            fence: SyncFence::default(),
+        }
     }
 
     pub(super) fn shard(&self, shard: u8) -> PathBuf {
@@ -69,12 +75,12 @@ impl Layout {
     }
 
     /// Creates any missing directories of a shard, and syncs their names.
-    pub(super) fn make_leaves(&self, shard: u8) -> Result<(), StoreError> {
+    pub(super) fn make_leaves(&self, shard: u8) -> Result<(), BlobStoreError> {
         for leaf in leaves().map(|leaf| self.leaf(shard, leaf)) {
             fs::create_dir_all(&leaf).map_err(disk::failed("cannot create the directory", &leaf))?;
         }
-        self.fence.names(&self.shard(shard))?.sync()?;
-        self.fence.names(&self.blobs)?.sync()
+        self.fence.open_dir(&self.shard(shard))?.sync()?;
+        self.fence.open_dir(&self.blobs)?.sync()
     }
 
     pub(super) fn data(&self, blob_id: BlobId) -> PathBuf {

@@ -22,7 +22,7 @@ mod damage;
 mod direct;
 mod disk;
 mod fence;
-mod growing;
+mod file_writer;
 mod inventory;
 mod layout;
 mod migration;
@@ -48,35 +48,35 @@ use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::histogram::Histogram;
 
 use self::damage::DamageQueue;
-use self::growing::Leftovers;
-use self::layout::{Layout, MAX_LEAVES, position};
-use self::migration::OldLeaves;
-use self::packs::{Packed, Packs};
-use self::reader::CopyFile;
-use self::trailer::{Trailer, TrailerError};
-use self::write_errors::Refusals;
+use self::file_writer::UndeletedTempFiles;
+use self::layout::{BlobStoreLayout, MAX_LEAVES, position};
+use self::migration::SidecarLeaves;
+use self::packs::{PackStore, PackedCopy};
+use self::reader::CopyFileHandle;
+use self::trailer::{BlobTrailer, TrailerError};
+use self::write_errors::DiskWriteHealth;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{self, File};
-use ringmaster_rocks::Backlog;
+use ringmaster_rocks::RocksBacklog;
 use ringmaster_types::{BlobId, CopyId};
 
-pub(super) use self::commit::Stored;
-pub use self::contents::Contents;
-pub(super) use self::damage::Damage;
-pub(super) use self::fence::Fence;
-pub(super) use self::inventory::Listed;
-pub(super) use self::packs::Swept;
+pub(super) use self::commit::DurableCopy;
+pub use self::contents::BlobStoreContents;
+pub(super) use self::damage::DamagedCopy;
+pub(super) use self::fence::SyncFence;
+pub(super) use self::inventory::ListedBlob;
+pub(super) use self::packs::SegmentScrubStats;
 pub use self::packs::{CopyOnDisk, SegmentOnDisk, release_segment};
-pub(super) use self::reader::{Block, Reader};
+pub(super) use self::reader::{CopyReader, VerifiedBlock};
 pub(super) use self::trailer::CopyRecord;
-pub(super) use self::write_errors::HANGS;
-pub(super) use self::writer::{NewCopy, Writer};
+pub(super) use self::write_errors::HANG_TIMEOUT;
+pub(super) use self::writer::{CopyWriter, NewCopy};
 
 /// One percent of the file system, up to this size, is left free so that it stays usable.
 const MAX_RESERVE_BYTES: u64 = 1024 * 1024 * 1024;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum StoreError {
+pub(super) enum BlobStoreError {
     #[error("there is no such copy")]
     Missing,
     #[error("blob {blob_id} is damaged: {what}")]
@@ -96,16 +96,16 @@ pub(super) enum StoreError {
     Newer(u32),
 }
 
-impl StoreError {
+impl BlobStoreError {
     /// Copies the error for another operation that it affects.
-    fn again(&self) -> Self {
+    fn duplicate(&self) -> Self {
         match self {
             Self::Full => Self::Full,
             Self::Unready => Self::Unready,
-            Self::Refused(why) => Self::Refused(Arc::clone(why)),
+            Self::Refused(reason) => Self::Refused(Arc::clone(reason)),
             Self::Io { doing, error } => {
-                let again = error.raw_os_error().map(io::Error::from_raw_os_error);
-                let error = again.unwrap_or_else(|| io::Error::new(error.kind(), error.to_string()));
+                let duplicate = error.raw_os_error().map(io::Error::from_raw_os_error);
+                let error = duplicate.unwrap_or_else(|| io::Error::new(error.kind(), error.to_string()));
                 Self::Io { doing: doing.clone(), error }
             }
             other => Self::Io { doing: "cannot store".to_owned(), error: io::Error::other(other.to_string()) },
@@ -115,7 +115,7 @@ impl StoreError {
 
 /// How full the store is, in bytes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Usage {
+pub(super) struct BlobStoreUsage {
     pub(super) capacity: u64,
     pub(super) free: u64,
     /// Grows to the true value while [`BlobStore::count`] runs.
@@ -125,7 +125,7 @@ pub(super) struct Usage {
 
 /// The state of one shard. The first byte of a blob id selects the shard.
 #[derive(Debug, Default)]
-struct Shard {
+struct BlobShardState {
     /// Whether the names of the shard's directories are known to be synced.
     durable: bool,
     /// Whether the blobs of a leaf directory are in the totals.
@@ -135,108 +135,112 @@ struct Shard {
 }
 
 /// The blobs of one disk. See the module documentation.
-pub(super) struct Store {
-    layout: Layout,
-    old: OldLeaves,
-    packs: Packs,
+pub(super) struct BlobStore {
+    layout: BlobStoreLayout,
+    sidecar_leaves: SidecarLeaves,
+    packs: PackStore,
     /// Copies up to this size are packed; 0 disables packing.
     pack_below: u64,
     /// Every change to a blob holds its shard's lock, a deletion also during the directory sync. Reads take no lock.
-    shards: Vec<Mutex<Shard>>,
+    shards: Vec<Mutex<BlobShardState>>,
     clock: SharedClock,
     /// The operator's limit on the bytes of all blobs.
     limit: Option<u64>,
     /// The total bytes of unpacked blobs.
     used: AtomicU64,
     /// The value of `used` saved by the last run, or `u64::MAX` if unknown. Reset to 0 after the count.
-    used_before: AtomicU64,
+    used_at_start: AtomicU64,
     blobs: AtomicU64,
     /// Bytes reserved by writes in flight.
     in_flight: AtomicU64,
     /// Bytes read from disk that their readers have not consumed yet.
     unread: AtomicU64,
-    reads: direct::Reads,
+    reads: direct::AdaptiveDirectReads,
     /// The number of copies migrated into packs. Incremented while the copy is in both places.
     repacked: AtomicU64,
     damaged: AtomicU64,
     /// Damage that waits to be reported.
     damage: DamageQueue,
-    refusals: Refusals,
-    leftovers: Leftovers,
+    write_health: DiskWriteHealth,
+    leftovers: UndeletedTempFiles,
 }
 
-impl fmt::Debug for Store {
+impl fmt::Debug for BlobStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Store").field("layout", &self.layout).finish_non_exhaustive()
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Room {
+pub(super) struct BlobStoreOptions {
     /// The operator's limit on the bytes of all blobs.
     pub(super) capacity: Option<u64>,
     /// Copies up to this size are packed; 0 disables packing.
     pub(super) pack_below: u64,
 }
 
-impl Store {
+impl BlobStore {
     /// Frees enough space to start on a disk that other programs have filled.
     ///
     /// # Errors
     /// When the file system cannot be measured.
-    pub(super) fn room_to_start(root: &Path) -> Result<(), StoreError> {
-        Packs::room_to_start(&Layout::new(root).packs)
+    pub(super) fn ensure_startup_space(root: &Path) -> Result<(), BlobStoreError> {
+        PackStore::ensure_startup_space(&BlobStoreLayout::new(root).packs)
     }
 
     /// Opens or creates the store below `root`, and removes the temporary files of a crash.
     ///
     /// # Errors
     /// When the directories cannot be made or read, or one that held copies is missing.
-    pub(super) fn open(root: &Path, room: Room, clock: SharedClock) -> Result<Arc<Self>, StoreError> {
-        Self::open_behind(Fence::default(), root, room, clock)
+    pub(super) fn open(
+        root: &Path,
+        options: BlobStoreOptions,
+        clock: SharedClock,
+    ) -> Result<Arc<Self>, BlobStoreError> {
+        Self::open_with_fence(SyncFence::default(), root, options, clock)
     }
 
     /// As [`Self::open`], for a caller that watches for failed syncs.
-    pub(super) fn open_behind(
-        fence: Fence,
+    pub(super) fn open_with_fence(
+        fence: SyncFence,
         root: &Path,
-        room: Room,
+        options: BlobStoreOptions,
         clock: SharedClock,
-    ) -> Result<Arc<Self>, StoreError> {
-        let layout = Layout { fence, ..Layout::new(root) };
+    ) -> Result<Arc<Self>, BlobStoreError> {
+        let layout = BlobStoreLayout { fence, ..BlobStoreLayout::new(root) };
         layout.check_mounted()?;
         for dir in [&layout.blobs, &layout.tmp, &layout.packs] {
             fs::create_dir_all(dir).map_err(disk::failed("cannot create the directory", dir))?;
         }
-        layout.fence.names(root)?.sync()?;
-        let packs = Packs::open(&layout.packs, clock.random(), &layout.fence)?;
+        layout.fence.open_dir(root)?.sync()?;
+        let packs = PackStore::open(&layout.packs, clock.random(), &layout.fence)?;
         // Sync at every start, because a killed process may have created subfolders without a sync.
-        layout.fence.names(&layout.packs)?.sync()?;
-        layout.fence.names(&layout.blobs)?.sync()?;
+        layout.fence.open_dir(&layout.packs)?.sync()?;
+        layout.fence.open_dir(&layout.blobs)?.sync()?;
         layout.mark_used_folders()?;
-        let used_before = match packs.take_file_bytes() {
+        let used_at_start = match packs.take_file_bytes() {
             Some(bytes) => bytes,
             None if recovery::files_of(&layout.blobs)?.is_empty() => 0,
             None => u64::MAX,
         };
         let shards = layout::shards().map(|_| Mutex::default()).collect();
-        let refusals = Refusals::new(clock.clone());
+        let write_health = DiskWriteHealth::new(clock.clone());
         let store = Self {
             packs,
-            pack_below: room.pack_below,
+            pack_below: options.pack_below,
             layout,
-            old: OldLeaves::unknown(),
+            sidecar_leaves: SidecarLeaves::unknown(),
             shards,
             clock,
-            refusals,
-            leftovers: Leftovers::default(),
-            limit: room.capacity,
+            write_health,
+            leftovers: UndeletedTempFiles::default(),
+            limit: options.capacity,
             used: AtomicU64::new(0),
-            used_before: AtomicU64::new(used_before),
+            used_at_start: AtomicU64::new(used_at_start),
             blobs: AtomicU64::new(0),
             in_flight: AtomicU64::new(0),
             unread: AtomicU64::new(0),
-            reads: direct::Reads::default(),
+            reads: direct::AdaptiveDirectReads::default(),
             repacked: AtomicU64::new(0),
             damaged: AtomicU64::new(0),
             damage: DamageQueue::default(),
@@ -249,32 +253,32 @@ impl Store {
     ///
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
-    pub(super) fn head(&self, blob_id: BlobId) -> Result<CopyRecord, StoreError> {
-        self.found(|| self.packs.head_if_present(blob_id), || self.open_file(blob_id).map(|file| file.trailer.record))
+    pub(super) fn head(&self, blob_id: BlobId) -> Result<CopyRecord, BlobStoreError> {
+        self.lookup(|| self.packs.head_if_present(blob_id), || self.open_file(blob_id).map(|file| file.trailer.record))
     }
 
     /// How full the store is.
     ///
     /// # Errors
     /// When the file system cannot be measured.
-    pub(super) fn usage(&self) -> Result<Usage, StoreError> {
+    pub(super) fn usage(&self) -> Result<BlobStoreUsage, BlobStoreError> {
         Ok(self.usage_in(disk::space(&self.layout.blobs)?))
     }
 
-    fn usage_in(&self, space: disk::Space) -> Usage {
+    fn usage_in(&self, space: disk::UsableDiskSpace) -> BlobStoreUsage {
         if space.read_only {
-            self.is_read_only();
+            self.mark_read_only();
         }
         let (used, blobs) = self.totals();
         // A server that was full stays full until its blobs are counted.
-        let at_least = self.packs.totals().0.saturating_add(self.used_before.load(Ordering::Relaxed));
+        let at_least = self.packs.totals().0.saturating_add(self.used_at_start.load(Ordering::Relaxed));
         let reserve = (space.total / 100).min(MAX_RESERVE_BYTES);
         let capacity = self.limit.map_or(space.total, |limit| limit.min(space.total));
         let below_limit = self.limit.map_or(u64::MAX, |limit| {
             limit.saturating_sub(used.max(at_least)).saturating_sub(self.in_flight.load(Ordering::Relaxed))
         });
         let free = space.free.saturating_sub(reserve).min(below_limit);
-        Usage { capacity, free, used, blobs }
+        BlobStoreUsage { capacity, free, used, blobs }
     }
 
     /// The bytes and the number of all blobs, as far as they were counted.
@@ -284,7 +288,7 @@ impl Store {
     }
 
     /// The index's pending flush and compaction work; `None` while it is being opened or rebuilt.
-    pub(super) fn backlog(&self) -> Option<Backlog> {
+    pub(super) fn backlog(&self) -> Option<RocksBacklog> {
         self.packs.backlog()
     }
 
@@ -297,18 +301,18 @@ impl Store {
     ///
     /// # Errors
     /// `Full`, `Refused` or `Io`.
-    pub(super) fn clear_up(&self) -> Result<bool, StoreError> {
+    pub(super) fn compact(&self) -> Result<bool, BlobStoreError> {
         let damaged = |copy: &CopyRecord| {
-            self.damage(copy.blob_id, Some(copy.copy_id), String::new());
+            self.record_damage(copy.blob_id, Some(copy.copy_id), String::new());
         };
         let lock = |blob_id| self.shard(position(blob_id).0);
-        let was_unknown = self.packs.is_unknown();
+        let was_unknown = self.packs.is_index_lost();
         if self.refusal().is_some() && !was_unknown {
             return Ok(false);
         }
         let space = disk::space(&self.layout.packs)?;
         // Not tracked by hang detection, because compaction may take long.
-        let more = self.packs.clear_up(&space, lock, damaged)?;
+        let more = self.packs.compact(&space, lock, damaged)?;
         if was_unknown {
             self.probe();
         }
@@ -319,13 +323,13 @@ impl Store {
     ///
     /// # Errors
     /// `Io`, or `Unready`.
-    pub(super) fn stored_lately(&self, first_ms: u64) -> Result<Vec<BlobId>, StoreError> {
-        self.packs.files_stored_lately(first_ms)
+    pub(super) fn recent_files(&self, first_ms: u64) -> Result<Vec<BlobId>, BlobStoreError> {
+        self.packs.recent_files(first_ms)
     }
 
     /// The first pack segment that a power cut before this start may have damaged.
-    pub(super) const fn packed_lately(&self) -> u32 {
-        self.packs.changed_lately()
+    pub(super) const fn first_recent_segment(&self) -> u32 {
+        self.packs.first_recent_segment()
     }
 
     /// How often a damage report was dropped or index data was lost.
@@ -337,7 +341,7 @@ impl Store {
     ///
     /// # Errors
     /// `Unready`.
-    pub(super) fn newest_pack(&self) -> Result<u32, StoreError> {
+    pub(super) fn newest_segment(&self) -> Result<u32, BlobStoreError> {
         self.packs.newest()
     }
 
@@ -346,30 +350,35 @@ impl Store {
     ///
     /// # Errors
     /// `Io`, or `Unready`.
-    pub(super) fn sweep(&self, after: Option<u32>, last: u32) -> Result<Option<Swept>, StoreError> {
-        self.packs.sweep(after, last, |copy| _ = self.damage(copy.blob_id, Some(copy.copy_id), String::new()))
+    pub(super) fn scrub_segment(
+        &self,
+        after: Option<u32>,
+        last: u32,
+    ) -> Result<Option<SegmentScrubStats>, BlobStoreError> {
+        self.packs
+            .scrub_segment(after, last, |copy| _ = self.record_damage(copy.blob_id, Some(copy.copy_id), String::new()))
     }
 
     /// Closes the index, so that the store can be opened again. Packed copies are unavailable afterwards.
     pub(super) fn close(&self) {
-        let is_counted = self.used_before.load(Ordering::Relaxed) == 0;
+        let is_counted = self.used_at_start.load(Ordering::Relaxed) == 0;
         self.packs.close(is_counted.then(|| self.used.load(Ordering::Relaxed)));
     }
 
     /// Opens a packed copy for reading, and records any damage.
-    fn find_packed(&self, blob_id: BlobId) -> Result<Option<Packed>, StoreError> {
+    fn find_packed(&self, blob_id: BlobId) -> Result<Option<PackedCopy>, BlobStoreError> {
         match self.packs.find(blob_id) {
-            Err(StoreError::Damaged { what, .. }) => {
+            Err(BlobStoreError::Damaged { what, .. }) => {
                 let copy_id = self.packs.head(blob_id)?.map(|copy| copy.copy_id);
-                Err(self.damage(blob_id, copy_id, what))
+                Err(self.record_damage(blob_id, copy_id, what))
             }
             found => found,
         }
     }
 
     /// Runs essential work. If it fails, releases the space reserved for deletions and retries once.
-    pub(super) fn insisting<T, E>(&self, mut work: impl FnMut() -> Result<T, E>) -> Result<T, E> {
-        work().or_else(|error| if self.packs.give_room().is_ok_and(|had| had) { work() } else { Err(error) })
+    pub(super) fn retry_with_reserve<T, E>(&self, mut work: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+        work().or_else(|error| if self.packs.release_reserve().is_ok_and(|had| had) { work() } else { Err(error) })
     }
 
     /// The number of pack segments that are missing, too short, or retained because parts of them cannot be read.
@@ -397,74 +406,76 @@ impl Store {
 
     /// The size of a blob whose file has `length` bytes.
     fn size_in(&self, blob_id: BlobId, length: u64) -> u64 {
-        self.size_in_old(blob_id, length).unwrap_or_else(|| trailer::size_in(length))
+        self.size_from_sidecar(blob_id, length).unwrap_or_else(|| trailer::size_in(length))
     }
 
-    fn shard(&self, shard: u8) -> MutexGuard<'_, Shard> {
+    fn shard(&self, shard: u8) -> MutexGuard<'_, BlobShardState> {
         // The flags match the disk even after a panic, because each is set after the change that it records.
         self.shards[usize::from(shard)].lock()
     }
 
     /// Opens a large copy, without a lock.
-    fn open_file(&self, blob_id: BlobId) -> Result<CopyFile, StoreError> {
-        if let Some(old) = self.open_old(blob_id)? {
-            return Ok(old);
+    fn open_file(&self, blob_id: BlobId) -> Result<CopyFileHandle, BlobStoreError> {
+        if let Some(sidecar_leaves) = self.open_with_sidecar(blob_id)? {
+            return Ok(sidecar_leaves);
         }
         let data = self.open_data(blob_id)?;
         let trailer =
-            Trailer::open(Arc::clone(&data), blob_id).map_err(|error| self.trailer_failed(blob_id, None, error))?;
-        Ok(CopyFile { data, trailer })
+            BlobTrailer::open(Arc::clone(&data), blob_id).map_err(|error| self.trailer_failed(blob_id, None, error))?;
+        Ok(CopyFileHandle { data, trailer })
     }
 
-    fn open_data(&self, blob_id: BlobId) -> Result<Arc<File>, StoreError> {
+    fn open_data(&self, blob_id: BlobId) -> Result<Arc<File>, BlobStoreError> {
         let path = self.layout.data(blob_id);
         match File::open(&path) {
             Ok(data) => Ok(Arc::new(data)),
-            Err(error) if error.kind() == ErrorKind::NotFound => Err(StoreError::Missing),
+            Err(error) if error.kind() == ErrorKind::NotFound => Err(BlobStoreError::Missing),
             Err(error) if disk::is_damage(&error) => {
-                Err(self.damage(blob_id, None, format!("its file cannot be opened: {error}")))
+                Err(self.record_damage(blob_id, None, format!("its file cannot be opened: {error}")))
             }
             Err(error) => Err(disk::failed("cannot open", &path)(error)),
         }
     }
 
     /// Converts a trailer error. `copy_id` is set if the record was readable.
-    fn trailer_failed(&self, blob_id: BlobId, copy_id: Option<CopyId>, error: TrailerError) -> StoreError {
+    fn trailer_failed(&self, blob_id: BlobId, copy_id: Option<CopyId>, error: TrailerError) -> BlobStoreError {
         match error {
-            TrailerError::Damaged(what) => self.damage(blob_id, copy_id, what.to_owned()),
+            TrailerError::Damaged(what) => self.record_damage(blob_id, copy_id, what.to_owned()),
             // A sector that cannot be read is damage as well; too many open files are not.
             TrailerError::Io(error) if disk::is_damage(&error) => {
-                self.damage(blob_id, copy_id, format!("its checksums cannot be read: {error}"))
+                self.record_damage(blob_id, copy_id, format!("its checksums cannot be read: {error}"))
             }
-            TrailerError::Newer(version) => StoreError::Newer(version),
+            TrailerError::Newer(version) => BlobStoreError::Newer(version),
             TrailerError::Io(error) => disk::failed("cannot read the checksums of", &self.layout.data(blob_id))(error),
         }
     }
 
     /// Counts damage and queues it for reporting. `copy_id` is `None` if the record itself is damaged.
-    fn damage(&self, blob_id: BlobId, copy_id: Option<CopyId>, what: String) -> StoreError {
+    fn record_damage(&self, blob_id: BlobId, copy_id: Option<CopyId>, what: String) -> BlobStoreError {
         self.damaged.fetch_add(1, Ordering::Relaxed);
-        self.damage.push(Damage { blob_id, copy_id });
-        StoreError::Damaged { blob_id, what }
+        self.damage.push(DamagedCopy { blob_id, copy_id });
+        BlobStoreError::Damaged { blob_id, what }
     }
 
     /// Looks in the packs, then in the blob files. The files are also tried if the pack index is unavailable.
-    fn found<T>(
+    fn lookup<T>(
         &self,
-        packed: impl Fn() -> Result<Option<T>, StoreError>,
-        in_files: impl FnOnce() -> Result<T, StoreError>,
-    ) -> Result<T, StoreError> {
+        packed: impl Fn() -> Result<Option<T>, BlobStoreError>,
+        in_files: impl FnOnce() -> Result<T, BlobStoreError>,
+    ) -> Result<T, BlobStoreError> {
         let repacked = self.repacked.load(Ordering::SeqCst);
-        let otherwise = match packed() {
-            Ok(Some(found)) => return Ok(found),
-            Ok(None) => StoreError::Missing,
-            Err(damaged @ StoreError::Damaged { .. }) => return Err(damaged),
+        let pack_error = match packed() {
+            Ok(Some(lookup)) => return Ok(lookup),
+            Ok(None) => BlobStoreError::Missing,
+            Err(damaged @ BlobStoreError::Damaged { .. }) => return Err(damaged),
             Err(error) => error,
         };
         match in_files() {
             // The copy may have been packed between the two lookups.
-            Err(StoreError::Missing) if self.repacked.load(Ordering::SeqCst) != repacked => packed()?.ok_or(otherwise),
-            Err(StoreError::Missing) => Err(otherwise),
+            Err(BlobStoreError::Missing) if self.repacked.load(Ordering::SeqCst) != repacked => {
+                packed()?.ok_or(pack_error)
+            }
+            Err(BlobStoreError::Missing) => Err(pack_error),
             found => found,
         }
     }

@@ -1,21 +1,21 @@
 //! Detects that `blobs/` or `packs/` is missing, as when it is on a disk of its own that is not mounted.
 //!
-//! A server that started anyway would report all those copies as lost, and new copies would be hidden once the disk is mounted.
-//! So an empty marker file beside each folder says that the folder has been used. An operator who has lost the folder
-//! permanently moves the marker aside.
+//! A server that started anyway would report all those copies as lost, and new copies would be hidden once the disk is
+//! mounted. So an empty marker file beside each folder says that the folder has been used. An operator who has lost the
+//! folder permanently moves the marker aside.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::layout::Layout;
-use super::packs::Packs;
+use super::layout::BlobStoreLayout;
+use super::packs::PackStore;
 use super::recovery::files_of;
-use super::{StoreError, disk};
+use super::{BlobStoreError, disk};
 use ringmaster_platform::fs;
 
-impl Layout {
+impl BlobStoreLayout {
     /// Fails if a folder that has been used is missing or empty. It changes nothing.
-    pub(super) fn check_mounted(&self) -> Result<(), StoreError> {
+    pub(super) fn check_mounted(&self) -> Result<(), BlobStoreError> {
         for (folder, has_content) in self.folders()? {
             let marker = marker_of(folder);
             if !has_content && disk::exists(&marker)? {
@@ -31,15 +31,15 @@ impl Layout {
         Ok(())
     }
 
-    pub(super) fn mark_used_folders(&self) -> Result<(), StoreError> {
+    pub(super) fn mark_used_folders(&self) -> Result<(), BlobStoreError> {
         self.folders()?.into_iter().filter(|(_, has_content)| *has_content).for_each(|(folder, _)| mark_used(folder));
         Ok(())
     }
 
     /// Both folders, and whether each has the subfolders that the store creates and never removes.
-    fn folders(&self) -> Result<[(&Path, bool); 2], StoreError> {
+    fn folders(&self) -> Result<[(&Path, bool); 2], BlobStoreError> {
         let has_shards = files_of(&self.blobs)?.iter().any(|entry| entry.file_name().len() == 2);
-        Ok([(self.blobs.as_path(), has_shards), (self.packs.as_path(), Packs::exist_in(&self.packs)?)])
+        Ok([(self.blobs.as_path(), has_shards), (self.packs.as_path(), PackStore::exist_in(&self.packs)?)])
     }
 }
 

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::packs::Packed;
-use super::trailer::{CHUNK_BYTES, CopyRecord, Trailer, TrailerError};
-use super::{Store, StoreError};
+use super::packs::PackedCopy;
+use super::trailer::{BlobTrailer, CHUNK_BYTES, CopyRecord, TrailerError};
+use super::{BlobStore, BlobStoreError};
 use ringmaster_platform::crc::crc32c;
 use ringmaster_platform::fs::File;
 use ringmaster_types::simulation::tuned;
@@ -22,54 +22,54 @@ fn block_bytes() -> u64 {
 
 /// While this many bytes wait for their readers, reads shrink to one chunk. A stalled reader holds its bytes until its
 /// connection ends.
-fn much() -> u64 {
+fn max_unread_bytes() -> u64 {
     tuned("unread bytes", 24 * 1024 * 1024, 1..=1_048_576)
 }
 
 /// A copy, or a part of it, being read. It can be read to its end even if it is deleted meanwhile.
 #[derive(Debug)]
-pub(crate) struct Reader {
-    store: Arc<Store>,
+pub(crate) struct CopyReader {
+    store: Arc<BlobStore>,
     record: CopyRecord,
-    from: Source,
+    from: CopyReaderSource,
     position: u64,
     end: u64,
     /// The maximum size of the next read.
     block: u64,
-    turns: u64,
+    blocks_read: u64,
     /// See [`CopyReader::bypass_cache`].
     from_disk: bool,
     for_repair: bool,
 }
 
 #[derive(Debug)]
-enum Source {
-    Pack(Box<Packed>),
-    File(Box<CopyFile>),
+enum CopyReaderSource {
+    Pack(Box<PackedCopy>),
+    File(Box<CopyFileHandle>),
 }
 
 /// A large copy that is open.
 #[derive(Debug)]
-pub(super) struct CopyFile {
+pub(super) struct CopyFileHandle {
     pub(super) data: Arc<File>,
-    pub(super) trailer: Trailer,
+    pub(super) trailer: BlobTrailer,
 }
 
 /// Verified data, and the error that ended the read, if any.
 #[derive(Debug)]
-pub(crate) struct Block {
+pub(crate) struct VerifiedBlock {
     pub(crate) bytes: Bytes,
-    pub(crate) failure: Option<StoreError>,
+    pub(crate) failure: Option<BlobStoreError>,
 }
 
-impl Store {
+impl BlobStore {
     /// Opens a copy. The caller selects a range with [`CopyReader::select`].
     ///
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
-    pub(crate) fn read(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
-        let of_pack = |packed: Packed| self.reader(packed.record(), Source::Pack(Box::new(packed)));
-        self.found(|| Ok(self.find_packed(blob_id)?.map(of_pack)), || self.read_file(blob_id))
+    pub(crate) fn read(self: &Arc<Self>, blob_id: BlobId) -> Result<CopyReader, BlobStoreError> {
+        let of_pack = |packed: PackedCopy| self.reader(packed.record(), CopyReaderSource::Pack(Box::new(packed)));
+        self.lookup(|| Ok(self.find_packed(blob_id)?.map(of_pack)), || self.read_file(blob_id))
     }
 
     /// The checked bytes of a copy from `offset` to the end of that chunk.
@@ -81,40 +81,40 @@ impl Store {
         blob_id: BlobId,
         sha256: Sha256,
         offset: u64,
-    ) -> Result<Bytes, StoreError> {
+    ) -> Result<Bytes, BlobStoreError> {
         let reader = self.read(blob_id)?;
         if reader.record.sha256 != sha256 || offset >= reader.record.size {
-            return Err(StoreError::Missing);
+            return Err(BlobStoreError::Missing);
         }
-        reader.select(&(offset..(offset + 1).next_multiple_of(CHUNK_BYTES))).all()
+        reader.select(&(offset..(offset + 1).next_multiple_of(CHUNK_BYTES))).read_to_end()
     }
 
     /// As [`Self::read`], ignoring the packs.
-    pub(super) fn read_file(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
+    pub(super) fn read_file(self: &Arc<Self>, blob_id: BlobId) -> Result<CopyReader, BlobStoreError> {
         let file = self.open_file(blob_id)?;
-        Ok(self.reader(file.trailer.record, Source::File(Box::new(file))))
+        Ok(self.reader(file.trailer.record, CopyReaderSource::File(Box::new(file))))
     }
 
-    fn reader(self: &Arc<Self>, record: CopyRecord, from: Source) -> Reader {
-        Reader {
+    fn reader(self: &Arc<Self>, record: CopyRecord, from: CopyReaderSource) -> CopyReader {
+        CopyReader {
             store: Arc::clone(self),
             record,
             from,
             position: 0,
             end: record.size,
             block: block_bytes(),
-            turns: 0,
+            blocks_read: 0,
             from_disk: false,
             for_repair: false,
         }
     }
 
-    fn has_much_unread(&self) -> bool {
-        self.unread.load(Ordering::Relaxed) >= much()
+    fn is_over_unread_limit(&self) -> bool {
+        self.unread.load(Ordering::Relaxed) >= max_unread_bytes()
     }
 }
 
-impl Reader {
+impl CopyReader {
     pub(crate) const fn record(&self) -> CopyRecord {
         self.record
     }
@@ -129,9 +129,9 @@ impl Reader {
 
     /// Reads from the disk instead of the page cache, and leaves a large copy uncached.
     #[must_use]
-    pub(crate) fn past_cache(mut self) -> Self {
+    pub(crate) fn bypass_cache(mut self) -> Self {
         self.from_disk = true;
-        if let Source::File(file) = &self.from {
+        if let CopyReaderSource::File(file) = &self.from {
             file.trailer.forget_cached();
         }
         self
@@ -150,35 +150,40 @@ impl Reader {
 
     /// Whether to prefetch the next block: only after two blocks, and while few bytes are unconsumed.
     pub(crate) fn reads_ahead(&self) -> bool {
-        self.turns > 1 && !self.store.has_much_unread()
+        self.blocks_read > 1 && !self.store.is_over_unread_limit()
     }
 
     /// Reads the next block. Do not call it again after a failure.
-    pub(crate) fn next_block(&mut self) -> Block {
+    pub(crate) fn next_block(&mut self) -> VerifiedBlock {
         if self.is_done() {
-            return Block { bytes: Bytes::new(), failure: None };
+            return VerifiedBlock { bytes: Bytes::new(), failure: None };
         }
-        let block = if self.store.has_much_unread() { CHUNK_BYTES } else { self.block };
-        self.turns += 1;
+        let block = if self.store.is_over_unread_limit() { CHUNK_BYTES } else { self.block };
+        self.blocks_read += 1;
         // A packed copy is read entirely, and a large copy in whole chunks.
         let Range { start, end: stop } = match &self.from {
-            Source::Pack(_) => 0..self.record.size,
-            Source::File(_) => {
+            CopyReaderSource::Pack(_) => 0..self.record.size,
+            CopyReaderSource::File(_) => {
                 let start = self.position - self.position % CHUNK_BYTES;
                 start..self.end.next_multiple_of(CHUNK_BYTES).min(self.record.size).min(start + block)
             }
         };
-        let unread = Unread::reserve(&self.store, stop - start);
+        let unread = UnconsumedBytes::reserve(&self.store, stop - start);
         let read = match &mut self.from {
-            Source::Pack(packed) => packed.read(self.from_disk).map_err(|what| (Bytes::new(), Failure::Damage(what))),
-            Source::File(file) => match file.read(&self.store, start..stop, self.from_disk, self.for_repair) {
-                // An unreadable sector fails the whole read, but the chunks before it may be the only good ones left.
-                Err((good, _)) if good.is_empty() && stop - start > CHUNK_BYTES => {
-                    self.block = CHUNK_BYTES;
-                    return self.next_block();
+            CopyReaderSource::Pack(packed) => {
+                packed.read(self.from_disk).map_err(|what| (Bytes::new(), ChunkReadError::Damage(what)))
+            }
+            CopyReaderSource::File(file) => {
+                match file.read(&self.store, start..stop, self.from_disk, self.for_repair) {
+                    // An unreadable sector fails the whole read, but the chunks before it may be the only good ones
+                    // left.
+                    Err((good, _)) if good.is_empty() && stop - start > CHUNK_BYTES => {
+                        self.block = CHUNK_BYTES;
+                        return self.next_block();
+                    }
+                    read => read,
                 }
-                read => read,
-            },
+            }
         };
         let (good, failure) = match read {
             Ok(good) => (good, None),
@@ -189,41 +194,41 @@ impl Reader {
         let to = (self.end.min(through).max(self.position) - start).min(good.len() as u64) as usize;
         let bytes = unread.holding(good).slice(from..to);
         self.position += bytes.len() as u64;
-        Block { bytes, failure: failure.map(|failure| self.failed(failure)) }
+        VerifiedBlock { bytes, failure: failure.map(|failure| self.failed(failure)) }
     }
 
     /// Reads all remaining data into memory. Use it only for small ranges.
     ///
     /// # Errors
     /// `Damaged` or `Io`.
-    pub(crate) fn all(mut self) -> Result<Bytes, StoreError> {
+    pub(crate) fn read_to_end(mut self) -> Result<Bytes, BlobStoreError> {
         let mut blocks = Vec::new();
         while !self.is_done() {
-            let Block { bytes, failure } = self.next_block();
+            let VerifiedBlock { bytes, failure } = self.next_block();
             blocks.push(failure.map_or(Ok(bytes), Err)?);
         }
         Ok(if blocks.len() == 1 { blocks.remove(0) } else { blocks.concat().into() })
     }
 
-    fn failed(&self, failure: Failure) -> StoreError {
+    fn failed(&self, failure: ChunkReadError) -> BlobStoreError {
         let CopyRecord { blob_id, copy_id, .. } = self.record;
         match failure {
-            Failure::Damage(what) => self.store.damage(blob_id, Some(copy_id), what),
-            Failure::Trailer(error) => self.store.trailer_failed(blob_id, Some(copy_id), error),
+            ChunkReadError::Damage(what) => self.store.record_damage(blob_id, Some(copy_id), what),
+            ChunkReadError::Trailer(error) => self.store.trailer_failed(blob_id, Some(copy_id), error),
         }
     }
 }
 
 /// Data that counts towards the store's `unread` total until it is dropped.
-struct Unread {
-    store: Arc<Store>,
+struct UnconsumedBytes {
+    store: Arc<BlobStore>,
     reserved: u64,
     bytes: Bytes,
 }
 
-impl Unread {
+impl UnconsumedBytes {
     /// Counts bytes before they are read, so that readers that begin at the same time see each other.
-    fn reserve(store: &Arc<Store>, reserved: u64) -> Self {
+    fn reserve(store: &Arc<BlobStore>, reserved: u64) -> Self {
         store.unread.fetch_add(reserved, Ordering::Relaxed);
         Self { store: Arc::clone(store), reserved, bytes: Bytes::new() }
     }
@@ -235,24 +240,24 @@ impl Unread {
     }
 }
 
-impl AsRef<[u8]> for Unread {
+impl AsRef<[u8]> for UnconsumedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl Drop for Unread {
+impl Drop for UnconsumedBytes {
     fn drop(&mut self) {
         self.store.unread.fetch_sub(self.reserved, Ordering::Relaxed);
     }
 }
 
-enum Failure {
+enum ChunkReadError {
     Damage(String),
     Trailer(TrailerError),
 }
 
-impl CopyFile {
+impl CopyFileHandle {
     /// Whether all chunks are readable and match their checksums. It holds the whole copy in memory.
     pub(super) fn is_intact(&mut self) -> bool {
         let mut bytes = vec![0; self.trailer.record.size as usize];
@@ -262,11 +267,11 @@ impl CopyFile {
     /// Reads and verifies whole chunks. An error includes the data before the first bad chunk.
     fn read(
         &mut self,
-        store: &Store,
+        store: &BlobStore,
         range: Range<u64>,
         from_disk: bool,
         for_repair: bool,
-    ) -> Result<Bytes, (Bytes, Failure)> {
+    ) -> Result<Bytes, (Bytes, ChunkReadError)> {
         if from_disk {
             self.data.forget_cached(range.start, range.end - range.start);
         }
@@ -276,8 +281,8 @@ impl CopyFile {
         }
         // A sector that cannot be read is damage as well.
         let bytes = read.map(Bytes::from_owner).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => (Bytes::new(), Failure::Damage("its data is truncated".to_owned())),
-            _ => (Bytes::new(), Failure::Damage(format!("its data cannot be read: {error}"))),
+            ErrorKind::UnexpectedEof => (Bytes::new(), ChunkReadError::Damage("its data is truncated".to_owned())),
+            _ => (Bytes::new(), ChunkReadError::Damage(format!("its data cannot be read: {error}"))),
         })?;
         match self.verify(range.start, &bytes) {
             Ok(()) => Ok(bytes),
@@ -286,13 +291,14 @@ impl CopyFile {
     }
 
     /// An error includes the number of bytes before the first bad chunk.
-    fn verify(&mut self, start: u64, buffer: &[u8]) -> Result<(), (usize, Failure)> {
+    fn verify(&mut self, start: u64, buffer: &[u8]) -> Result<(), (usize, ChunkReadError)> {
         for (number, chunk) in buffer.chunks(CHUNK_BYTES as usize).enumerate() {
             let at = number * CHUNK_BYTES as usize;
             let offset = start + at as u64;
-            let wanted = self.trailer.chunk_crc(offset / CHUNK_BYTES).map_err(|error| (at, Failure::Trailer(error)))?;
-            if crc32c(chunk) != wanted {
-                return Err((at, Failure::Damage(format!("the chunk at byte {offset} fails its checksum"))));
+            let expected =
+                self.trailer.chunk_crc(offset / CHUNK_BYTES).map_err(|error| (at, ChunkReadError::Trailer(error)))?;
+            if crc32c(chunk) != expected {
+                return Err((at, ChunkReadError::Damage(format!("the chunk at byte {offset} fails its checksum"))));
             }
         }
         Ok(())

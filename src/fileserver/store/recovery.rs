@@ -6,17 +6,18 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use super::layout::{MAX_LEAVES, blob_in, ids_of, leaves, shards};
-use super::write_errors::PROBE;
-use super::{Shard, Store, StoreError, disk};
+use super::write_errors::PROBE_FILE;
+use super::{BlobShardState, BlobStore, BlobStoreError, disk};
 use ringmaster_platform::fs::{self, DirEntry};
 use ringmaster_types::BlobId;
 
-impl Store {
+impl BlobStore {
     /// Removes unfinished copies from `tmp/`. Files with other names are not this store's, and stay.
-    pub(super) fn recover(&self) -> Result<(), StoreError> {
+    pub(super) fn recover(&self) -> Result<(), BlobStoreError> {
         for entry in files_of(&self.layout.tmp)? {
-            let is_own =
-                |name: &str| name == PROBE || name.split_once('.').is_some_and(|(id, _)| BlobId::parse(id).is_some());
+            let is_own = |name: &str| {
+                name == PROBE_FILE || name.split_once('.').is_some_and(|(id, _)| BlobId::parse(id).is_some())
+            };
             if entry.file_name().to_str().is_some_and(is_own) {
                 disk::remove(&entry.path())?;
             }
@@ -28,7 +29,7 @@ impl Store {
     ///
     /// # Errors
     /// `Full` or `Io`.
-    pub(crate) fn finish_recovery(&self) -> Result<(), StoreError> {
+    pub(crate) fn finish_recovery(&self) -> Result<(), BlobStoreError> {
         self.packs.finish_recovery()
     }
 
@@ -36,10 +37,10 @@ impl Store {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn count(&self, stop: impl Fn() -> bool) -> Result<(), StoreError> {
+    pub(crate) fn count(&self, stop: impl Fn() -> bool) -> Result<(), BlobStoreError> {
         let counted = self.count_all(&stop);
         if !stop() {
-            self.used_before.store(0, Ordering::Relaxed);
+            self.used_at_start.store(0, Ordering::Relaxed);
         }
         counted
     }
@@ -49,7 +50,7 @@ impl Store {
     ///
     /// # Errors
     /// `Io`.
-    fn count_all(&self, stop: impl Fn() -> bool) -> Result<(), StoreError> {
+    fn count_all(&self, stop: impl Fn() -> bool) -> Result<(), BlobStoreError> {
         // One unreadable directory must not keep the others from being counted.
         let mut outcome = Ok(());
         for shard_number in shards() {
@@ -59,7 +60,7 @@ impl Store {
                 // Check again under the lock, because a commit may have created the shard meanwhile.
                 if is_absent() {
                     shard.counted = [true; MAX_LEAVES];
-                    leaves().for_each(|leaf| self.old.note((shard_number, leaf), &[]));
+                    leaves().for_each(|leaf| self.sidecar_leaves.update((shard_number, leaf), &[]));
                     continue;
                 }
             }
@@ -73,7 +74,7 @@ impl Store {
         outcome
     }
 
-    fn count_leaf(&self, shard: &mut Shard, shard_number: u8, leaf_number: u8) -> Result<(), StoreError> {
+    fn count_leaf(&self, shard: &mut BlobShardState, shard_number: u8, leaf_number: u8) -> Result<(), BlobStoreError> {
         if shard.counted[usize::from(leaf_number)] {
             return Ok(());
         }
@@ -83,7 +84,7 @@ impl Store {
         let known: BTreeMap<_, _> = known.into_iter().collect();
         let (mut used, mut blobs) = (0, 0);
         let entries = files_of(&dir)?;
-        self.old.note((shard_number, leaf_number), &entries);
+        self.sidecar_leaves.update((shard_number, leaf_number), &entries);
         for entry in entries {
             let Some(blob_id) = blob_in(&entry) else { continue };
             let size = match known.get(&blob_id).filter(|row| row.inode == entry.ino()) {
@@ -106,7 +107,7 @@ impl Store {
 }
 
 /// The entries of a directory; empty if it does not exist.
-pub(super) fn files_of(dir: &Path) -> Result<Vec<DirEntry>, StoreError> {
+pub(super) fn files_of(dir: &Path) -> Result<Vec<DirEntry>, BlobStoreError> {
     match fs::read_dir(dir) {
         Ok(entries) => entries.collect::<Result<_, _>>().map_err(disk::failed("cannot list", dir)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),

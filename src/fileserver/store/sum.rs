@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use super::layout::{self, blob_in};
-use super::packs::FileRow;
+use super::packs::BlobFileRow;
 use super::recovery::files_of;
-use super::{CopyRecord, Store, StoreError};
-use crate::hooks::Bug;
+use super::{BlobStore, BlobStoreError, CopyRecord};
+use crate::hooks::FileServerBug;
 use ringmaster_platform::fs::File;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopySum};
@@ -21,7 +21,7 @@ fn copies_per_part() -> u64 {
 
 /// The checksum of the blobs after the previous range, up to and including `through`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stretch {
+pub(crate) struct InventoryRangeSum {
     /// `None` for the last range.
     pub(crate) through: Option<BlobId>,
     /// The directory at which the next range begins; `None` for the last range.
@@ -30,13 +30,13 @@ pub(crate) struct Stretch {
     pub(crate) sum: Option<CopySum>,
 }
 
-impl Store {
+impl BlobStore {
     /// Sums the copies in the directories from `first` on, up to about a thousand copies.
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn sum(&self, first: u16) -> Result<Stretch, StoreError> {
-        if first == 0 && !Bug::InventoryIgnoresSegments.is_injected() {
+    pub(crate) fn sum(&self, first: u16) -> Result<InventoryRangeSum, BlobStoreError> {
+        if first == 0 && !FileServerBug::InventoryIgnoresSegments.is_injected() {
             // The sums of small copies come from the index, which does not notice a file that vanishes.
             self.packs.check_segments()?;
         }
@@ -53,13 +53,14 @@ impl Store {
             (next, through) = (next + 1, Some(BlobId(*ids.end())));
         }
         let (next, through) = left.peek().and(through).map(|through| (next, through)).unzip();
-        Ok(Stretch { through, next, sum })
+        Ok(InventoryRangeSum { through, next, sum })
     }
 
     /// Lists the directory to detect lost files, but opens only files without a matching index row.
-    fn sum_of_files(&self, at: (u8, u8)) -> Result<Option<CopySum>, StoreError> {
-        let mut known: BTreeMap<BlobId, FileRow> = self.packs.files(&layout::ids_of(at.0, at.1))?.into_iter().collect();
-        let (mut sum, mut news, mut is_sound) = (CopySum::default(), Vec::new(), true);
+    fn sum_of_files(&self, at: (u8, u8)) -> Result<Option<CopySum>, BlobStoreError> {
+        let mut known: BTreeMap<BlobId, BlobFileRow> =
+            self.packs.files(&layout::ids_of(at.0, at.1))?.into_iter().collect();
+        let (mut sum, mut updates, mut is_intact) = (CopySum::default(), Vec::new(), true);
         for entry in files_of(&self.layout.leaf(at.0, at.1))? {
             let Some(blob_id) = blob_in(&entry) else { continue };
             let row = known.remove(&blob_id).filter(|row| row.inode == entry.ino());
@@ -67,12 +68,12 @@ impl Store {
                 Some(row) => row.copy_id,
                 None => match self.open_file(blob_id) {
                     Ok(file) => {
-                        news.push((blob_id, file_row(&file.data, &file.trailer.record)));
+                        updates.push((blob_id, file_row(&file.data, &file.trailer.record)));
                         file.trailer.record.copy_id
                     }
-                    Err(StoreError::Missing) => continue,
-                    Err(StoreError::Damaged { .. }) => {
-                        is_sound = false;
+                    Err(BlobStoreError::Missing) => continue,
+                    Err(BlobStoreError::Damaged { .. }) => {
+                        is_intact = false;
                         continue;
                     }
                     Err(error) => return Err(error),
@@ -80,17 +81,17 @@ impl Store {
             };
             sum.add(blob_id, copy_id);
         }
-        news.extend(known.into_keys().map(|gone| (gone, None)));
-        self.packs.know_files(&news);
-        Ok(is_sound.then_some(sum))
+        updates.extend(known.into_keys().map(|gone| (gone, None)));
+        self.packs.update_file_rows(&updates);
+        Ok(is_intact.then_some(sum))
     }
 }
 
 /// The index row for a copy; `None` if the file's inode cannot be read.
-pub(super) fn file_row(data: &File, record: &CopyRecord) -> Option<FileRow> {
+pub(super) fn file_row(data: &File, record: &CopyRecord) -> Option<BlobFileRow> {
     let inode = data.metadata().ok()?.ino();
     let CopyRecord { copy_id, size, stored_at_wall_ms, .. } = *record;
-    Some(FileRow { inode, copy_id, size, stored_at_ms: stored_at_wall_ms })
+    Some(BlobFileRow { inode, copy_id, size, stored_at_ms: stored_at_wall_ms })
 }
 
 #[cfg(test)]
@@ -102,7 +103,7 @@ mod tests {
     use ringmaster_types::CopyId;
 
     /// Checks the sum of every range against the listing. Returns the number of ranges.
-    fn expect_sums(store: &Store) -> usize {
+    fn expect_sums(store: &BlobStore) -> usize {
         let (mut first, mut after, mut parts) = (Some(0), None, 0);
         while let Some(from) = first {
             let part = store.sum(from).expect("added up");
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_follow_what_comes_and_goes_and_what_vanishes() {
+    fn sums_track_added_deleted_and_lost_copies() {
         // Odd blobs are packed; even blobs have their own files.
         let (_dir, store) = packing(1);
         let id = |number: u128| BlobId(number.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835));
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_crash_no_file_is_looked_into_again() {
+    fn indexed_files_are_not_reopened_after_crash() {
         let (dir, store) = packing(1);
         let ids: Vec<BlobId> = (1..=9).map(|number| BlobId(number << 100)).collect();
         for blob_id in &ids {
@@ -162,12 +163,12 @@ mod tests {
         // Simulate an unclean shutdown.
         drop(store);
         for blob_id in &ids {
-            fs::write(super::super::Layout::new(dir.path()).data(*blob_id), b"").expect("written");
+            fs::write(super::super::BlobStoreLayout::new(dir.path()).data(*blob_id), b"").expect("written");
         }
         let store = open_packing(dir.path(), 1);
         assert_eq!(store.sum(0).expect("added up"), sum);
 
         // Finding the recent copies opens no file either.
-        assert_eq!(store.stored_lately(store.clock.agreed_ms()).expect("looked up").len(), ids.len());
+        assert_eq!(store.recent_files(store.clock.agreed_ms()).expect("looked up").len(), ids.len());
     }
 }

@@ -16,23 +16,24 @@ const BLOB: BlobId = BlobId(0xabcd_0000_0000_0000_0000_0000_0000_0001);
 const COPY: CopyId = CopyId(7);
 
 /// Values of `pack_below`: one packs nothing, and the other packs every copy that can be packed.
-const BOTH: [u64; 2] = [0, 1 << 20];
+const PACK_THRESHOLDS: [u64; 2] = [0, 1 << 20];
 
-pub(super) fn open_packing(dir: &Path, pack_below: u64) -> Arc<Store> {
-    Store::open(dir, Room { capacity: None, pack_below }, SharedClock::system()).expect("the store opens")
+pub(super) fn open_packing(dir: &Path, pack_below: u64) -> Arc<BlobStore> {
+    BlobStore::open(dir, BlobStoreOptions { capacity: None, pack_below }, SharedClock::system())
+        .expect("the store opens")
 }
 
-fn open(dir: &Path) -> Arc<Store> {
+fn open(dir: &Path) -> Arc<BlobStore> {
     open_packing(dir, 0)
 }
 
-pub(super) fn packing(pack_below: u64) -> (TempDir, Arc<Store>) {
+pub(super) fn packing(pack_below: u64) -> (TempDir, Arc<BlobStore>) {
     let dir = TempDir::new().expect("a temporary directory");
     let store = open_packing(dir.path(), pack_below);
     (dir, store)
 }
 
-fn fresh() -> (TempDir, Arc<Store>) {
+fn fresh() -> (TempDir, Arc<BlobStore>) {
     packing(0)
 }
 
@@ -41,7 +42,12 @@ pub(super) fn content(size: usize) -> Vec<u8> {
     ringmaster_testkit::random::noise(1, size)
 }
 
-pub(super) fn put(store: &Arc<Store>, blob_id: BlobId, copy_id: CopyId, bytes: &[u8]) -> Result<Stored, StoreError> {
+pub(super) fn put(
+    store: &Arc<BlobStore>,
+    blob_id: BlobId,
+    copy_id: CopyId,
+    bytes: &[u8],
+) -> Result<DurableCopy, BlobStoreError> {
     let mut writer = store.begin(NewCopy { blob_id, copy_id, length: None, replaces: None })?;
     for piece in bytes.chunks(100_003) {
         writer.write(piece)?;
@@ -49,11 +55,11 @@ pub(super) fn put(store: &Arc<Store>, blob_id: BlobId, copy_id: CopyId, bytes: &
     writer.commit()
 }
 
-fn read(store: &Arc<Store>, blob_id: BlobId, range: &Range<u64>) -> Result<Vec<u8>, StoreError> {
-    store.read(blob_id)?.select(range).all().map(Vec::from)
+fn read(store: &Arc<BlobStore>, blob_id: BlobId, range: &Range<u64>) -> Result<Vec<u8>, BlobStoreError> {
+    store.read(blob_id)?.select(range).read_to_end().map(Vec::from)
 }
 
-pub(super) fn read_all(store: &Arc<Store>, blob_id: BlobId) -> Result<Vec<u8>, StoreError> {
+pub(super) fn read_all(store: &Arc<BlobStore>, blob_id: BlobId) -> Result<Vec<u8>, BlobStoreError> {
     read(store, blob_id, &(0..u64::MAX))
 }
 
@@ -77,12 +83,12 @@ fn byte_of(size: usize, in_trailer: bool, at: prop::sample::Index) -> usize {
 }
 
 #[test]
-fn blobs_of_all_sizes_come_back() {
+fn blobs_of_all_sizes_round_trip() {
     // The last threshold puts some copies in packs and some in files.
-    [0, 1 << 20, CHUNK as u64].into_iter().for_each(come_back);
+    [0, 1 << 20, CHUNK as u64].into_iter().for_each(check_round_trip);
 }
 
-fn come_back(pack_below: u64) {
+fn check_round_trip(pack_below: u64) {
     let (dir, store) = packing(pack_below);
     let sizes = [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 16 * CHUNK, 256 * CHUNK, 256 * CHUNK + 1, 300 * CHUNK + 17];
     for (number, size) in sizes.into_iter().enumerate() {
@@ -110,10 +116,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn any_range_is_the_slice(
+    fn range_reads_match_the_content(
         size in prop_oneof![0..3 * CHUNK, 16 * CHUNK - 2..16 * CHUNK + 2, 30 * CHUNK..40 * CHUNK],
         ranges in prop::collection::vec((any::<prop::sample::Index>(), any::<prop::sample::Index>()), 8),
-        pack_below in prop::sample::select(&BOTH[..]),
+        pack_below in prop::sample::select(&PACK_THRESHOLDS[..]),
     ) {
         let (_dir, store) = packing(pack_below);
         let bytes = content(size);
@@ -138,22 +144,22 @@ proptest! {
         put(&store, BLOB, COPY, &bytes).expect("stored");
         flip(&store.layout.data(BLOB), byte_of(size, in_trailer, position), bit);
         let failure = read_all(&store, BLOB).expect_err("damaged");
-        assert!(matches!(failure, StoreError::Damaged { .. }), "{failure}");
+        assert!(matches!(failure, BlobStoreError::Damaged { .. }), "{failure}");
         prop_assert!(store.damaged() > 0);
     }
 
     #[test]
-    fn no_cut_file_is_served(size in 1..5 * CHUNK, in_trailer in any::<bool>(), cut in any::<prop::sample::Index>()) {
+    fn no_truncated_file_is_served(size in 1..5 * CHUNK, in_trailer in any::<bool>(), cut in any::<prop::sample::Index>()) {
         let (_dir, store) = fresh();
         put(&store, BLOB, COPY, &content(size)).expect("stored");
         resize(&store.layout.data(BLOB), byte_of(size, in_trailer, cut) as u64);
-        assert!(matches!(read_all(&store, BLOB), Err(StoreError::Damaged { .. })));
-        assert!(matches!(store.head(BLOB), Err(StoreError::Damaged { .. })));
+        assert!(matches!(read_all(&store, BLOB), Err(BlobStoreError::Damaged { .. })));
+        assert!(matches!(store.head(BLOB), Err(BlobStoreError::Damaged { .. })));
     }
 }
 
 #[test]
-fn what_is_before_a_bad_chunk_is_served_and_nothing_after() {
+fn read_stops_at_a_corrupt_chunk() {
     let (_dir, store) = fresh();
     let bytes = content(40 * CHUNK);
     put(&store, BLOB, COPY, &bytes).expect("stored");
@@ -167,7 +173,7 @@ fn what_is_before_a_bad_chunk_is_served_and_nothing_after() {
             break failure;
         }
     };
-    assert!(matches!(failure, StoreError::Damaged { .. }));
+    assert!(matches!(failure, BlobStoreError::Damaged { .. }));
     assert!(served == bytes[..20 * CHUNK]);
     let before = 3..20 * CHUNK as u64;
     assert!(read(&store, BLOB, &before).expect("good") == bytes[3..20 * CHUNK]);
@@ -185,28 +191,28 @@ fn two_swapped_pages_of_checksums_are_noticed() {
     let pages = &mut bytes[512 * CHUNK..end];
     pages.rotate_left(pages.len() / 2);
     fs::write(&path, bytes).expect("written");
-    assert!(matches!(read_all(&store, BLOB), Err(StoreError::Damaged { .. })));
+    assert!(matches!(read_all(&store, BLOB), Err(BlobStoreError::Damaged { .. })));
 }
 
 #[test]
-fn the_same_copy_twice_is_one_copy_and_another_a_conflict() {
-    BOTH.into_iter().for_each(one_copy);
+fn repeated_put_is_idempotent_and_another_copy_conflicts() {
+    PACK_THRESHOLDS.into_iter().for_each(check_repeated_put);
 }
 
-fn one_copy(pack_below: u64) {
+fn check_repeated_put(pack_below: u64) {
     let (_dir, store) = packing(pack_below);
     store.count(|| false).expect("counted");
     let first = put(&store, BLOB, COPY, b"bytes").expect("stored");
     let again = put(&store, BLOB, COPY, b"bytes").expect("the same");
     assert!(again.existed);
     assert_eq!(again.record, first.record);
-    assert!(matches!(put(&store, BLOB, COPY, b"other"), Err(StoreError::Conflict(COPY))));
-    assert!(matches!(put(&store, BLOB, CopyId(8), b"bytes"), Err(StoreError::Conflict(COPY))));
+    assert!(matches!(put(&store, BLOB, COPY, b"other"), Err(BlobStoreError::Conflict(COPY))));
+    assert!(matches!(put(&store, BLOB, CopyId(8), b"bytes"), Err(BlobStoreError::Conflict(COPY))));
     assert!(!store.delete(BLOB, CopyId(8)).expect("no error"), "a late delete hits no other copy");
     assert_eq!(read_all(&store, BLOB).expect("still there"), b"bytes");
     assert!(store.delete(BLOB, COPY).expect("deleted"));
     assert!(!store.delete(BLOB, COPY).expect("no error"));
-    assert!(matches!(store.head(BLOB), Err(StoreError::Missing)));
+    assert!(matches!(store.head(BLOB), Err(BlobStoreError::Missing)));
     put(&store, BLOB, CopyId(8), b"other").expect("the first is gone");
     let usage = store.usage().expect("measured");
     assert_eq!((usage.blobs, usage.used), (1, 5));
@@ -226,8 +232,8 @@ fn each_copy_of_a_batch_has_its_own_outcome() {
         for existed in [false, true] {
             let packed = store.store_packed(&batch).into_iter().zip(&batch);
             let mut outcomes: Vec<_> =
-                packed.map(|(packed, copy)| packed.unwrap_or_else(|| store.store_alone(copy))).collect();
-            assert!(matches!(outcomes.pop(), Some(Err(StoreError::Conflict(CopyId(9))))));
+                packed.map(|(packed, copy)| packed.unwrap_or_else(|| store.store_unpacked(copy))).collect();
+            assert!(matches!(outcomes.pop(), Some(Err(BlobStoreError::Conflict(CopyId(9))))));
             for (outcome, copy) in outcomes.into_iter().zip(&batch) {
                 let stored = outcome.expect("stored");
                 assert_eq!((stored.existed, stored.record.copy_id), (existed, COPY));
@@ -240,7 +246,7 @@ fn each_copy_of_a_batch_has_its_own_outcome() {
 
 /// The batches need the same locks in different orders, and single puts run between them.
 #[test]
-fn batches_do_not_wait_for_one_another_in_a_circle() {
+fn concurrent_batches_do_not_deadlock() {
     let (_dir, store) = packing(1 << 20);
     std::thread::scope(|scope| {
         for thread in 0..6_u128 {
@@ -269,13 +275,13 @@ fn a_dropped_writer_leaves_nothing() {
     assert!(!is_empty(&dir.path().join("tmp")));
     drop(writer);
     assert!(is_empty(&dir.path().join("tmp")));
-    assert!(matches!(store.head(BLOB), Err(StoreError::Missing)));
+    assert!(matches!(store.head(BLOB), Err(BlobStoreError::Missing)));
     assert_eq!(store.in_flight.load(Ordering::Relaxed), 0);
 }
 
 /// The file of a finished copy, brought into each state that a crash can leave behind.
 #[test]
-fn a_crash_leaves_nothing_or_the_whole() {
+fn crash_leaves_a_complete_copy_or_none() {
     let states = [
         // Description, whether a copy is in place, and the bytes that the file in `tmp` lacks.
         ("among the bytes", false, 1000),
@@ -299,7 +305,7 @@ fn a_crash_leaves_nothing_or_the_whole() {
             assert_eq!(read_all(&store, BLOB).expect(what).len(), CHUNK + 1);
             continue;
         }
-        assert!(matches!(store.head(BLOB), Err(StoreError::Missing)), "{what}");
+        assert!(matches!(store.head(BLOB), Err(BlobStoreError::Missing)), "{what}");
         assert_eq!(store.usage().expect("measured").blobs, 0, "{what}");
         put(&store, BLOB, CopyId(9), b"anew").expect(what);
         assert_eq!(read_all(&store, BLOB).expect(what), b"anew");
@@ -307,7 +313,7 @@ fn a_crash_leaves_nothing_or_the_whole() {
 }
 
 #[test]
-fn a_cut_or_grown_file_is_damaged_kept_and_gives_way() {
+fn resized_file_is_damaged_retained_and_replaceable() {
     for length in [0, 5, 6 + trailer::length_for(5), 100_000] {
         let (dir, store) = fresh();
         put(&store, BLOB, COPY, b"bytes").expect("stored");
@@ -315,10 +321,10 @@ fn a_cut_or_grown_file_is_damaged_kept_and_gives_way() {
         drop(store);
         let store = open(dir.path());
         store.count(|| false).expect("counted");
-        assert!(matches!(read_all(&store, BLOB), Err(StoreError::Damaged { .. })));
+        assert!(matches!(read_all(&store, BLOB), Err(BlobStoreError::Damaged { .. })));
         assert!(store.layout.data(BLOB).exists(), "what may still be saved is not removed");
         let (listed, _) = store.list(None, 10).expect("listed");
-        assert_eq!(listed, [Listed { blob_id: BLOB, size: 5, record: None }]);
+        assert_eq!(listed, [ListedBlob { blob_id: BLOB, size: 5, record: None }]);
         put(&store, BLOB, CopyId(8), b"mended").expect("gives way");
         assert_eq!(read_all(&store, BLOB).expect("read"), b"mended");
         assert_eq!(store.totals(), (6, 1));
@@ -326,10 +332,10 @@ fn a_cut_or_grown_file_is_damaged_kept_and_gives_way() {
 }
 
 #[test]
-fn a_grown_file_that_the_index_does_not_know_takes_no_more_than_was_counted() {
+fn deleting_a_grown_unindexed_file_subtracts_only_its_counted_size() {
     let (_dir, store) = fresh();
     put(&store, BLOB, COPY, b"bytes").expect("stored");
-    store.packs.know_files(&[(BLOB, None)]);
+    store.packs.update_file_rows(&[(BLOB, None)]);
     store.count(|| false).expect("counted");
     assert_eq!(store.totals(), (5, 1));
     resize(&store.layout.data(BLOB), 100_000);
@@ -348,9 +354,9 @@ fn a_newer_trailer_is_not_taken_for_damage() {
     body[7] = 2;
     crc.copy_from_slice(&crc32c::crc32c(body).to_be_bytes());
     fs::write(&path, bytes).expect("written");
-    assert!(matches!(store.head(BLOB), Err(StoreError::Newer(2))));
-    assert!(matches!(put(&store, BLOB, CopyId(8), b"other"), Err(StoreError::Newer(2))));
-    assert!(matches!(store.delete(BLOB, COPY), Err(StoreError::Newer(2))));
+    assert!(matches!(store.head(BLOB), Err(BlobStoreError::Newer(2))));
+    assert!(matches!(put(&store, BLOB, CopyId(8), b"other"), Err(BlobStoreError::Newer(2))));
+    assert!(matches!(store.delete(BLOB, COPY), Err(BlobStoreError::Newer(2))));
 }
 
 #[test]
@@ -380,20 +386,20 @@ fn listings_are_sorted_and_paged() {
 }
 
 #[test]
-fn the_operators_limit_holds() {
-    BOTH.into_iter().for_each(limit_holds);
+fn enforces_the_configured_capacity() {
+    PACK_THRESHOLDS.into_iter().for_each(check_capacity_limit);
 }
 
-fn limit_holds(pack_below: u64) {
+fn check_capacity_limit(pack_below: u64) {
     let dir = TempDir::new().expect("a temporary directory");
-    let room = Room { capacity: Some(1000), pack_below };
-    let store = Store::open(dir.path(), room, SharedClock::system()).expect("opens");
+    let space = BlobStoreOptions { capacity: Some(1000), pack_below };
+    let store = BlobStore::open(dir.path(), space, SharedClock::system()).expect("opens");
     store.count(|| false).expect("counted");
     assert_eq!(store.usage().expect("measured").capacity, 1000);
     put(&store, BlobId(1), COPY, &[1; 600]).expect("fits");
-    assert!(matches!(put(&store, BlobId(2), COPY, &[1; 600]), Err(StoreError::Full)));
+    assert!(matches!(put(&store, BlobId(2), COPY, &[1; 600]), Err(BlobStoreError::Full)));
     let announced = store.begin(NewCopy { blob_id: BlobId(2), copy_id: COPY, length: Some(600), replaces: None });
-    assert!(matches!(announced, Err(StoreError::Full)));
+    assert!(matches!(announced, Err(BlobStoreError::Full)));
     put(&store, BlobId(3), COPY, &[1; 300]).expect("fits");
     assert!(store.delete(BlobId(1), COPY).expect("deleted"));
     put(&store, BlobId(2), COPY, &[1; 600]).expect("fits now");
@@ -401,17 +407,17 @@ fn limit_holds(pack_below: u64) {
     store.close();
     // After a stop, then after a crash; nothing is counted yet.
     for _ in 0..2 {
-        let store = Store::open(dir.path(), room, SharedClock::system()).expect("opens");
-        assert!(matches!(put(&store, BlobId(4), COPY, &[1; 600]), Err(StoreError::Full)));
+        let store = BlobStore::open(dir.path(), space, SharedClock::system()).expect("opens");
+        assert!(matches!(put(&store, BlobId(4), COPY, &[1; 600]), Err(BlobStoreError::Full)));
     }
 }
 
 #[test]
-fn a_reader_meets_a_whole_copy_whatever_comes_and_goes() {
-    BOTH.into_iter().for_each(comes_and_goes);
+fn reader_sees_complete_copies_during_puts_and_deletes() {
+    PACK_THRESHOLDS.into_iter().for_each(check_concurrent_reads);
 }
 
-fn comes_and_goes(pack_below: u64) {
+fn check_concurrent_reads(pack_below: u64) {
     let (_dir, store) = packing(pack_below);
     let copies: Vec<Vec<u8>> = (0..2_u8).map(|n| content(2 * CHUNK).iter().map(|byte| byte ^ n).collect()).collect();
     let done = std::sync::atomic::AtomicBool::new(false);
@@ -424,7 +430,7 @@ fn comes_and_goes(pack_below: u64) {
                         assert!(copies.contains(&bytes));
                         met += 1;
                     }
-                    Err(StoreError::Missing) => {}
+                    Err(BlobStoreError::Missing) => {}
                     Err(error) => panic!("{error}"),
                 }
             }

@@ -3,14 +3,15 @@
 //! ```text
 //! the bytes           as they are, from offset 0: `head -c SIZE` rescues them
 //! pages, 1,028 bytes  256 times the CRC of a chunk, 4 bytes each, then the CRC of the page; the last page is shorter
-//! record, 96 bytes    magic 4 | version 4 | chunk bytes 4 | blob_id 16 | copy_id 16 | size 8 | stored at 8 | sha256 32 | crc 4
+//! record, 96 bytes    magic 4 | version 4 | chunk bytes 4 | blob_id 16 | copy_id 16 | size 8
+//!                     | stored at 8 | sha256 32 | crc 4
 //! ```
 //!
-//! Integers are big-endian. Pages have checksums of their own, so that a reader needs only one at a time. The CRC of a page
-//! covers the copy's id and the page's number as well, so that a page in the wrong place is noticed.
+//! Integers are big-endian. Pages have checksums of their own, so that a reader needs only one at a time. The CRC of a
+//! page covers the copy's id and the page's number as well, so that a page in the wrong place is noticed.
 //!
-//! Every later version must keep the record's length, and the places of magic, version, blob id and CRC. They tell a newer copy
-//! from a damaged one.
+//! Every later version must keep the record's length, and the places of magic, version, blob id and CRC. They tell a
+//! newer copy from a damaged one.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -147,7 +148,7 @@ pub(super) fn read_record(file: &File, at: u64, blob_id: BlobId) -> Result<CopyR
 
 /// The record and the checksums of a copy, one page in memory at a time.
 #[derive(Debug)]
-pub(super) struct Trailer {
+pub(super) struct BlobTrailer {
     file: Arc<File>,
     /// Where the pages begin.
     start: u64,
@@ -155,7 +156,7 @@ pub(super) struct Trailer {
     page: Option<(u64, Vec<u8>)>,
 }
 
-impl Trailer {
+impl BlobTrailer {
     pub(super) fn open(file: Arc<File>, blob_id: BlobId) -> Result<Self, TrailerError> {
         let length = file.metadata()?.len();
         let record = read_record(&file, length.saturating_sub(RECORD_BYTES as u64), blob_id)?;
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn trailers_that_are_bent() {
+    fn fuzz_trailers() {
         let dir = tempfile::TempDir::new().expect("a temporary directory");
         let path = dir.path().join("trailer");
         let (blob_id, copy_id) = (BlobId(7), CopyId(8));
@@ -241,7 +242,7 @@ mod tests {
             }
             let file = empty();
             file.write_all_at(&bytes, record.size).expect("written");
-            if let Ok(mut reader) = Trailer::open(Arc::new(file), blob_id) {
+            if let Ok(mut reader) = BlobTrailer::open(Arc::new(file), blob_id) {
                 for chunk in [0, 2, 3, 300] {
                     drop(reader.chunk_crc(chunk));
                 }

@@ -4,19 +4,19 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::commit::Small;
-use super::growing::Growing;
+use super::commit::InMemoryCopy;
+use super::file_writer::BlobFileWriter;
 use super::trailer::CopyRecord;
-use super::{Store, StoreError, Stored};
-use crate::hooks::RarePath;
+use super::{BlobStore, BlobStoreError, DurableCopy};
+use crate::hooks::FileServerRarePath;
 use ringmaster_platform::crc::BlobCrc;
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::hashing::Sha256Hasher;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId, Sha256};
 
 /// For a copy of declared length, the reservation doubles as data arrives, growing by at least this much. A declaration
 /// alone thus takes no space from others, and a large copy has few fragments.
-fn ahead() -> u64 {
+fn min_reservation_bytes() -> u64 {
     tuned("blob reservation bytes", 4 * 1024 * 1024, 1_024..=65_536)
 }
 
@@ -33,31 +33,31 @@ pub(crate) struct NewCopy {
 
 /// A copy being written. Dropping it before [`Self::commit`] discards the data.
 #[derive(Debug)]
-pub(crate) struct Writer {
-    store: Arc<Store>,
+pub(crate) struct CopyWriter {
+    store: Arc<BlobStore>,
     new: NewCopy,
-    room: Reserved,
-    to: To,
-    sha256: Hasher,
+    reservation: BlobSpaceReservation,
+    sink: CopyWriterSink,
+    sha256: Sha256Hasher,
     size: u64,
 }
 
 #[derive(Debug)]
-enum To {
+enum CopyWriterSink {
     /// Used while the data is small enough for a pack.
     Memory(Vec<u8>),
-    File(Box<Growing>),
+    File(Box<BlobFileWriter>),
 }
 
 /// Capacity reserved for a write in flight, and released on drop.
 #[derive(Debug)]
-pub(super) struct Reserved {
-    store: Arc<Store>,
+pub(super) struct BlobSpaceReservation {
+    store: Arc<BlobStore>,
     bytes: u64,
 }
 
-impl Reserved {
-    pub(super) const fn none(store: Arc<Store>) -> Self {
+impl BlobSpaceReservation {
+    pub(super) const fn none(store: Arc<BlobStore>) -> Self {
         Self { store, bytes: 0 }
     }
 
@@ -67,34 +67,34 @@ impl Reserved {
     }
 }
 
-impl Drop for Reserved {
+impl Drop for BlobSpaceReservation {
     fn drop(&mut self) {
         self.store.in_flight.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-impl Store {
+impl BlobStore {
     /// Begins a new copy.
     ///
     /// # Errors
     /// `Full` if the declared length does not fit, `Refused`, or `Io`.
-    pub(crate) fn begin(self: &Arc<Self>, new: NewCopy) -> Result<Writer, StoreError> {
-        self.writing_anew(|| self.begin_copy(new))
+    pub(crate) fn begin(self: &Arc<Self>, new: NewCopy) -> Result<CopyWriter, BlobStoreError> {
+        self.track_new_write(|| self.begin_copy(new))
     }
 
-    fn begin_copy(self: &Arc<Self>, new: NewCopy) -> Result<Writer, StoreError> {
+    fn begin_copy(self: &Arc<Self>, new: NewCopy) -> Result<CopyWriter, BlobStoreError> {
         let length = new.length.unwrap_or(0);
         if self.usage()?.free < length.max(1) {
-            RarePath::DiskFull.reached();
-            return Err(StoreError::Full);
+            FileServerRarePath::DiskFull.reached();
+            return Err(BlobStoreError::Full);
         }
-        let to = if self.is_packed(length) {
-            To::Memory(Vec::with_capacity(length as usize))
+        let sink = if self.is_packed(length) {
+            CopyWriterSink::Memory(Vec::with_capacity(length as usize))
         } else {
-            To::File(Box::new(Growing::begin(self, &new)?))
+            CopyWriterSink::File(Box::new(BlobFileWriter::begin(self, &new)?))
         };
-        let room = Reserved::none(Arc::clone(self));
-        Ok(Writer { store: Arc::clone(self), new, room, to, sha256: Hasher::new(), size: 0 })
+        let reservation = BlobSpaceReservation::none(Arc::clone(self));
+        Ok(CopyWriter { store: Arc::clone(self), new, reservation, sink, sha256: Sha256Hasher::new(), size: 0 })
     }
 
     /// Whether a copy of `size` bytes is stored in a pack.
@@ -103,12 +103,12 @@ impl Store {
     }
 }
 
-impl Writer {
+impl CopyWriter {
     /// Appends data.
     ///
     /// # Errors
     /// `Full`, `Refused` or `Io`. The copy then can only be dropped.
-    pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), BlobStoreError> {
         self.write_unhashed(bytes)?;
         self.sha256.update(bytes);
         Ok(())
@@ -118,29 +118,29 @@ impl Writer {
     ///
     /// # Errors
     /// As [`Self::write`].
-    pub(crate) fn write_unhashed(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+    pub(crate) fn write_unhashed(&mut self, bytes: &[u8]) -> Result<(), BlobStoreError> {
         let store = Arc::clone(&self.store);
-        store.writing(|| self.take(bytes))
+        store.track_write(|| self.append(bytes))
     }
 
-    fn take(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+    fn append(&mut self, bytes: &[u8]) -> Result<(), BlobStoreError> {
         let size = self.size + bytes.len() as u64;
-        if size > self.room.bytes {
-            self.make_room(size)?;
+        if size > self.reservation.bytes {
+            self.grow_reservation(size)?;
         }
-        if let To::Memory(before) = &mut self.to
+        if let CopyWriterSink::Memory(buffered) = &mut self.sink
             && !self.store.is_packed(size)
         {
-            let before = mem::take(before);
-            let mut file = Growing::begin(&self.store, &self.new)?;
-            file.write(&before)?;
-            self.to = To::File(Box::new(file));
+            let buffered = mem::take(buffered);
+            let mut file = BlobFileWriter::begin(&self.store, &self.new)?;
+            file.write(&buffered)?;
+            self.sink = CopyWriterSink::File(Box::new(file));
         }
-        match &mut self.to {
-            To::Memory(before) => before.extend_from_slice(bytes),
-            To::File(file) => {
-                if self.new.length.is_some() && self.room.bytes > size {
-                    file.reserve(self.room.bytes)?;
+        match &mut self.sink {
+            CopyWriterSink::Memory(buffered) => buffered.extend_from_slice(bytes),
+            CopyWriterSink::File(file) => {
+                if self.new.length.is_some() && self.reservation.bytes > size {
+                    file.reserve(self.reservation.bytes)?;
                 }
                 file.write(bytes)?;
             }
@@ -150,13 +150,13 @@ impl Writer {
     }
 
     /// Reserves space for `size` bytes, and one step more if a greater length was declared.
-    fn make_room(&mut self, size: u64) -> Result<(), StoreError> {
-        let (needed, free) = (size - self.room.bytes, self.store.usage()?.free);
+    fn grow_reservation(&mut self, size: u64) -> Result<(), BlobStoreError> {
+        let (needed, free) = (size - self.reservation.bytes, self.store.usage()?.free);
         if free < needed {
-            return Err(StoreError::Full);
+            return Err(BlobStoreError::Full);
         }
-        let left = self.new.length.unwrap_or(0).saturating_sub(size);
-        self.room.reserve((needed + left.min(size.max(ahead()))).min(free));
+        let remaining = self.new.length.unwrap_or(0).saturating_sub(size);
+        self.reservation.reserve((needed + remaining.min(size.max(min_reservation_bytes()))).min(free));
         Ok(())
     }
 
@@ -167,13 +167,13 @@ impl Writer {
 
     /// The CRC of the data written so far; see [`BlobCrc::finish`].
     pub(crate) fn crc(&self) -> u32 {
-        match &self.to {
-            To::Memory(bytes) => {
+        match &self.sink {
+            CopyWriterSink::Memory(bytes) => {
                 let mut crc = BlobCrc::default();
                 crc.update(bytes);
                 crc.finish()
             }
-            To::File(file) => file.crc(),
+            CopyWriterSink::File(file) => file.crc(),
         }
     }
 
@@ -181,7 +181,7 @@ impl Writer {
     ///
     /// # Errors
     /// `Conflict` if another copy of the blob exists, `Full`, `Refused` or `Io`.
-    pub(crate) fn commit(self) -> Result<Stored, StoreError> {
+    pub(crate) fn commit(self) -> Result<DurableCopy, BlobStoreError> {
         let sha256 = self.sha256();
         self.commit_as(sha256)
     }
@@ -190,12 +190,12 @@ impl Writer {
     ///
     /// # Errors
     /// As [`Self::commit`].
-    pub(crate) fn commit_as(self, sha256: Sha256) -> Result<Stored, StoreError> {
+    pub(crate) fn commit_as(self, sha256: Sha256) -> Result<DurableCopy, BlobStoreError> {
         let store = Arc::clone(&self.store);
-        store.writing(|| self.finish(sha256))
+        store.track_write(|| self.finish(sha256))
     }
 
-    fn finish(self, sha256: Sha256) -> Result<Stored, StoreError> {
+    fn finish(self, sha256: Sha256) -> Result<DurableCopy, BlobStoreError> {
         let record = CopyRecord {
             blob_id: self.new.blob_id,
             copy_id: self.new.copy_id,
@@ -203,12 +203,14 @@ impl Writer {
             sha256,
             stored_at_wall_ms: self.store.clock.agreed_ms(),
         };
-        match self.to {
-            To::Memory(bytes) => {
-                let copy = Small { record, replaces: self.new.replaces, bytes: &bytes };
+        match self.sink {
+            CopyWriterSink::Memory(bytes) => {
+                let copy = InMemoryCopy { record, replaces: self.new.replaces, bytes: &bytes };
                 self.store.pack(&[copy]).remove(0)
             }
-            To::File(file) => self.store.place(&record, self.new.replaces, &mut file.finish(&record)?),
+            CopyWriterSink::File(file) => {
+                self.store.commit_file(&record, self.new.replaces, &mut file.finish(&record)?)
+            }
         }
     }
 }

@@ -1,20 +1,19 @@
 //! A file server under `kill -9`, on a full disk, and with a blob far larger than its memory.
 
 mod batches;
+mod small_disk;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
+use self::small_disk::{DiskFiller, SmallDisk};
 use crate::support::*;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use ringmaster_client::blobs::http::HttpBlobs;
-use ringmaster_client::blobs::{BlobError, Blobs, ServerAddress};
+use ringmaster_client::blobs::{BlobClient, BlobError, ServerAddress};
 use ringmaster_types::{BlobId, CopyId};
 use sha2::Digest;
 
@@ -40,14 +39,14 @@ fn server_process() {
 async fn run_server(data_dir: String, node: String) {
     let server = Server::start(Path::new(&data_dir), vec![node]).await;
     // Write the file atomically, because the parent process waits for it.
-    let (file, half) = (monitored(Path::new(&data_dir)), Path::new(&data_dir).with_extension("half"));
+    let (file, half) = (monitoring_address_file(Path::new(&data_dir)), Path::new(&data_dir).with_extension("half"));
     std::fs::write(&half, server.server.monitored_at().to_string()).expect("written");
     std::fs::rename(half, file).expect("renamed");
     server.server.stopped().await.expect("runs until it is killed");
 }
 
 /// The file in which a process publishes its monitoring address.
-fn monitored(data_dir: &Path) -> PathBuf {
+fn monitoring_address_file(data_dir: &Path) -> PathBuf {
     data_dir.with_extension("monitored")
 }
 
@@ -58,12 +57,12 @@ struct Process {
 }
 
 impl Process {
-    async fn start(directory: &Directory, node: &str, data_dir: &Path) -> Self {
+    async fn start(directory: &FakeDirectory, node: &str, data_dir: &Path) -> Self {
         Self::start_packing(directory, node, data_dir, 0).await
     }
 
-    async fn start_packing(directory: &Directory, node: &str, data_dir: &Path, pack_below: u64) -> Self {
-        let _ = std::fs::remove_file(monitored(data_dir));
+    async fn start_packing(directory: &FakeDirectory, node: &str, data_dir: &Path, pack_below: u64) -> Self {
+        let _ = std::fs::remove_file(monitoring_address_file(data_dir));
         let known = directory.with_ledger(|ledger| ledger.registrations);
         let child = Command::new(std::env::current_exe().expect("this test"))
             .args(["durability::server_process", "--exact", "--ignored", "--test-threads=1"])
@@ -79,8 +78,8 @@ impl Process {
             ServerAddress { server_id: entry.server_id, epoch: entry.epoch, uuid: entry.uuid, url: entry.url };
         let process = Self { child, address };
         // The directory has admitted the process, which publishes its monitoring address once it has read the response.
-        wait_until("the process knows its epoch", || monitored(data_dir).exists()).await;
-        let _ = std::fs::remove_file(monitored(data_dir));
+        wait_until("the process knows its epoch", || monitoring_address_file(data_dir).exists()).await;
+        let _ = std::fs::remove_file(monitoring_address_file(data_dir));
         process
     }
 
@@ -105,8 +104,8 @@ impl Drop for Process {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_acknowledged_survives_a_kill_and_nothing_else() {
-    let directory = Directory::new();
+async fn only_acknowledged_copies_survive_a_kill() {
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let blobs = client();
@@ -168,7 +167,7 @@ async fn a_gibibyte_goes_through_in_constant_memory() {
     const GIB: u64 = 1 << 30;
     const PIECE: usize = 1 << 20;
     const LIMIT: u64 = 200 << 20;
-    let directory = Directory::new();
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let process = Process::start(&directory, &node, dir.path()).await;
@@ -220,66 +219,11 @@ async fn a_gibibyte_goes_through_in_constant_memory() {
     ));
 }
 
-/// A small file system, unmounted when this is dropped.
-struct SmallDisk(TempDir);
-
-impl SmallDisk {
-    /// Reports the test as skipped and returns `None` if this user may not mount.
-    fn mount(size: &str) -> Option<Self> {
-        let dir = TempDir::new().expect("a temporary directory");
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={size}"), "ringmaster-test"])
-            .arg(dir.path())
-            .stdin(Stdio::null())
-            .output();
-        let why = match mounted {
-            Ok(output) if output.status.success() => return Some(Self(dir)),
-            Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            Err(error) => format!("mount: {error}"),
-        };
-        ringmaster_testkit::skip::skip("a small file system (root, mount)", &why);
-        None
-    }
-
-    /// Fills all free space with an unrelated file.
-    fn fill(&self) {
-        let mut others = std::fs::File::create(self.0.path().join("others")).expect("made");
-        while others.write_all(&[7; 4096]).is_ok() {}
-    }
-}
-
-/// Keeps filling all free space until it is dropped, and then frees that space.
-struct Greed(Arc<AtomicBool>, Option<JoinHandle<()>>);
-
-impl Greed {
-    fn of(disk: &SmallDisk) -> Self {
-        let (ends, path) = (Arc::new(AtomicBool::new(false)), disk.0.path().join("greed"));
-        let ended = Arc::clone(&ends);
-        let thread = std::thread::spawn(move || {
-            let mut file = std::fs::File::create(&path).expect("made");
-            while !ended.load(Ordering::Relaxed) {
-                if file.write_all(&[7; 4096]).is_err() {
-                    std::thread::sleep(Duration::from_micros(100));
-                }
-            }
-            std::fs::remove_file(path).expect("removed");
-        });
-        Self(ends, Some(thread))
-    }
-}
-
-impl Drop for Greed {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-        self.1.take().map(JoinHandle::join);
-    }
-}
-
 /// A file server that packs small copies, on a disk that is soon full.
 struct SmallServer {
     process: Process,
     node: String,
-    directory: Directory,
+    directory: FakeDirectory,
     disk: SmallDisk,
 }
 
@@ -287,13 +231,13 @@ impl SmallServer {
     /// `None` if a small file system cannot be mounted.
     async fn start() -> Option<Self> {
         let disk = SmallDisk::mount("48m")?;
-        let directory = Directory::new();
+        let directory = FakeDirectory::new();
         let node = directory.node().await;
         let process = Process::start_packing(&directory, &node, disk.0.path(), PACKED).await;
         Some(Self { process, node, directory, disk })
     }
 
-    async fn start_again(&mut self) {
+    async fn restart(&mut self) {
         self.process = Process::start_packing(&self.directory, &self.node, self.disk.0.path(), PACKED).await;
     }
 }
@@ -304,16 +248,10 @@ async fn put_all(blobs: &HttpBlobs, at: &ServerAddress, ids: impl IntoIterator<I
     }
 }
 
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("--lazy").arg(self.0.path()).status();
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_is_told_and_leaves_nothing() {
+async fn full_disk_is_reported_and_leaves_nothing() {
     let Some(disk) = SmallDisk::mount("4m") else { return };
-    let directory = Directory::new();
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let server = Server::start(disk.0.path(), vec![node.clone()]).await;
     let (blobs, at) = (client(), server.address());
@@ -358,13 +296,13 @@ async fn a_disk_that_others_have_filled_can_still_be_emptied() {
 /// The reserve for deletions is used up too, and any freed space is taken at once. Deletions that lack space report it,
 /// and unpacked copies need no space to be deleted.
 #[tokio::test(flavor = "multi_thread")]
-async fn on_a_disk_without_any_room_everything_is_read_and_large_copies_are_deleted() {
+async fn completely_full_disk_serves_reads_and_deletes_large_copies() {
     const SMALL: u128 = 400;
     const LARGE: u128 = 20;
     let Some(it) = SmallServer::start().await else { return };
     let (blobs, at) = (client(), &it.process.address);
     put_all(&blobs, at, 1..=SMALL, 5_000).await;
-    put_all(&blobs, at, LARGE_ONES..LARGE_ONES + LARGE, 140_000).await;
+    put_all(&blobs, at, FIRST_LARGE_ID..FIRST_LARGE_ID + LARGE, 140_000).await;
     std::fs::remove_file(it.disk.0.path().join("packs/reserve")).expect("it was kept");
     for entry in std::fs::read_dir(it.disk.0.path().join("packs/index")).expect("listed") {
         // The index's log has preallocated space for some ten thousand deletions.
@@ -374,7 +312,7 @@ async fn on_a_disk_without_any_room_everything_is_read_and_large_copies_are_dele
             log.set_len(log.metadata().expect("there").len()).expect("cut off");
         }
     }
-    let greed = Greed::of(&it.disk);
+    let greed = DiskFiller::of(&it.disk);
     it.disk.fill();
     let mut left = Vec::new();
     for id in 1..=SMALL / 2 {
@@ -390,8 +328,11 @@ async fn on_a_disk_without_any_room_everything_is_read_and_large_copies_are_dele
         left.push(id);
     }
     for id in 0..LARGE {
-        assert!(get(&blobs, at, BlobId(LARGE_ONES + id), None).await.expect("it is there") == content(140_000), "{id}");
-        blobs.delete(at, BlobId(LARGE_ONES + id), CopyId(1)).await.expect("deleted");
+        assert!(
+            get(&blobs, at, BlobId(FIRST_LARGE_ID + id), None).await.expect("it is there") == content(140_000),
+            "{id}"
+        );
+        blobs.delete(at, BlobId(FIRST_LARGE_ID + id), CopyId(1)).await.expect("deleted");
     }
     drop(greed);
     for id in left {
@@ -402,7 +343,7 @@ async fn on_a_disk_without_any_room_everything_is_read_and_large_copies_are_dele
 }
 
 /// The first id of the copies that are not packed.
-const LARGE_ONES: u128 = 1_000_000;
+const FIRST_LARGE_ID: u128 = 1_000_000;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_on_a_full_disk_starts_again() {
@@ -412,7 +353,7 @@ async fn a_server_on_a_full_disk_starts_again() {
     put_all(&blobs, &it.process.address, 1..=COPIES, 20_000).await;
     it.process.kill();
     it.disk.fill();
-    it.start_again().await;
+    it.restart().await;
     let at = &it.process.address;
     wait_for("small copies are known", || async { get(&blobs, at, BlobId(1), None).await.is_ok() }).await;
     for id in 1..=COPIES {
@@ -423,8 +364,8 @@ async fn a_server_on_a_full_disk_starts_again() {
 
 /// Opening a FIFO without a writer blocks, which simulates a hung disk.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_hangs_makes_a_dead_server_and_one_that_answers_again_a_live_one() {
-    let directory = Directory::new();
+async fn server_is_dead_while_its_disk_hangs() {
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let process = Process::start(&directory, &node, dir.path()).await;
@@ -451,19 +392,20 @@ async fn a_disk_that_hangs_makes_a_dead_server_and_one_that_answers_again_a_live
     drop(writer);
 }
 
-async fn wait_for<F: Future<Output = bool>>(what: &str, mut is_so: impl FnMut() -> F) {
+async fn wait_for<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
     let deadline = std::time::Instant::now() + DEADLINE;
-    while !is_so().await {
+    while !condition().await {
         assert!(std::time::Instant::now() < deadline, "in vain: {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// A file system can be out of files while it has room for bytes: then it is full, for packs and for copies with files of their own.
+/// A file system can be out of files while it has room for bytes: then it is full, for packs and for copies with files
+/// of their own.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_without_inodes_is_a_full_one() {
     let Some(disk) = SmallDisk::mount("64m,nr_inodes=150") else { return };
-    let directory = Directory::new();
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let process = Process::start_packing(&directory, &node, disk.0.path(), PACKED).await;
     let (blobs, at) = (client(), &process.address);

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use crate::support::*;
-use ringmaster_protocol::api::ServerState;
+use ringmaster_protocol::api::ServerStateName;
 use ringmaster_protocol::registration::RegisterRequest;
 use ringmaster_types::{Epoch, ServerId};
 
-fn requests(directory: &Directory) -> Vec<RegisterRequest> {
+fn requests(directory: &FakeDirectory) -> Vec<RegisterRequest> {
     directory.with_ledger(|ledger| ledger.requests.clone())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_coming_names_the_one_before_also_after_a_restart() {
-    let directory = Directory::new();
+async fn each_registration_names_the_previous_one_across_restarts() {
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let server = Server::start(dir.path(), vec![node.clone()]).await;
@@ -21,9 +21,9 @@ async fn each_coming_names_the_one_before_also_after_a_restart() {
     assert_eq!((first.server_id, first.last), (None, None), "nothing is known before the first admission");
     assert!(first.next.is_some());
 
-    let asked = requests(&directory).len();
-    directory.with_ledger(|ledger| ledger.state = Some(ServerState::Down));
-    wait_until("it asks again when it is down", || requests(&directory).len() > asked).await;
+    let received = requests(&directory).len();
+    directory.with_ledger(|ledger| ledger.state = Some(ServerStateName::Down));
+    wait_until("it asks again when it is down", || requests(&directory).len() > received).await;
     let second = requests(&directory).pop().expect("it asked");
     assert_eq!((second.server_id, second.last), (Some(ServerId(1)), first.next));
     assert_ne!(second.next, first.next);
@@ -32,10 +32,10 @@ async fn each_coming_names_the_one_before_also_after_a_restart() {
     directory.raise_epoch(ServerId(1));
     wait_until("it takes the new epoch", || server.server.epoch() == Some(Epoch(2))).await;
     // While it was marked as down, the server may have registered more than once.
-    let asked = requests(&directory);
+    let received = requests(&directory);
     assert!(
-        asked.len() > 1 && asked.windows(2).all(|pair| pair[1].last.is_some() && pair[1].last == pair[0].next),
-        "{asked:?}"
+        received.len() > 1 && received.windows(2).all(|pair| pair[1].last.is_some() && pair[1].last == pair[0].next),
+        "{received:?}"
     );
     server.server.shutdown().await.expect("stopped");
 
@@ -47,15 +47,15 @@ async fn each_coming_names_the_one_before_also_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_was_not_answered_asks_the_same_again() {
-    let directory = Directory::new();
+async fn repeats_the_same_registration_after_a_lost_response() {
+    let directory = FakeDirectory::new();
     let nodes = vec![directory.node().await, directory.node().await];
     let dir = TempDir::new().expect("a temporary directory");
-    directory.with_ledger(|ledger| ledger.lost_answers = u32::MAX);
+    directory.with_ledger(|ledger| ledger.lost_responses = u32::MAX);
     let (server, _) = try_start(dir.path(), nodes.clone()).await.expect("starts");
     wait_until("it asks again and again", || requests(&directory).len() >= 5).await;
     server.shutdown().await.expect("stopped");
-    directory.with_ledger(|ledger| ledger.lost_answers = 0);
+    directory.with_ledger(|ledger| ledger.lost_responses = 0);
     let _server = Server::start(dir.path(), nodes).await;
     let requests = requests(&directory);
     assert!(
@@ -65,8 +65,8 @@ async fn whoever_was_not_answered_asks_the_same_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_is_refused_goes_on_asking() {
-    let directory = Directory::new();
+async fn retries_a_refused_registration() {
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let server = Server::start(dir.path(), vec![node.clone()]).await;
@@ -86,5 +86,5 @@ async fn whoever_is_refused_goes_on_asking() {
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(module_path!(), &[]);
+    rerun_with_packs(module_path!(), &[]);
 }

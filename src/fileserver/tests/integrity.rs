@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::support::*;
-use ringmaster_client::blobs::{BlobError, Blobs, CopyOrder};
-use ringmaster_fileserver::Scrubbing;
+use ringmaster_client::blobs::{BlobClient, BlobError, ServerCopyRequest};
+use ringmaster_fileserver::ScrubOptions;
 use ringmaster_types::{BlobId, CopyId, Epoch};
 
 const COPY: CopyId = CopyId(1);
@@ -19,7 +19,7 @@ fn truncate(path: &Path, bytes: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_verified_copy_is_the_one_that_was_stored() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let bytes = content(40 * CHUNK + 3);
     let size = bytes.len() as u64;
     let blob = |number: u128| BlobId(0x1000 + number);
@@ -42,7 +42,7 @@ async fn a_verified_copy_is_the_one_that_was_stored() {
     flip(&it.server.data_file(blob(2)), 40 * CHUNK + 2);
     truncate(&it.server.data_file(blob(3)), size - 1);
     flip(&it.server.data_file(blob(4)), bytes.len() + 4);
-    trailer::cut_off(&it.server.data_file(blob(5)));
+    trailer::strip_trailer(&it.server.data_file(blob(5)));
     for number in 1..6 {
         let damaged = verify(number, COPY).await;
         assert!(matches!(damaged, Err(BlobError::Corrupt { .. })), "{number}: {damaged:?}");
@@ -56,8 +56,8 @@ async fn a_verified_copy_is_the_one_that_was_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_copy_is_told_at_once_and_once() {
-    let it = Single::start().await;
+async fn damaged_copy_is_reported_immediately_and_only_once() {
+    let it = SingleServerCluster::start().await;
     let target_dir = TempDir::new().expect("a temporary directory");
     let target = Server::start(target_dir.path(), vec![it.node.clone()]).await;
     let bytes = content(3 * CHUNK);
@@ -72,7 +72,7 @@ async fn a_damaged_copy_is_told_at_once_and_once() {
         assert!(get(&it.blobs, &it.at(), read, None).await.is_err());
         assert!(it.blobs.head(&it.at(), headed).await.is_err());
     }
-    let order = CopyOrder {
+    let order = ServerCopyRequest {
         blob_id: copied,
         copy_id: CopyId(5),
         source: it.at(),
@@ -110,7 +110,7 @@ async fn a_damaged_copy_is_told_at_once_and_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_copy_that_nobody_can_tell_goes_without_its_id() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let (good, bad_chunk, bad_record) = (BlobId(1), BlobId(2), BlobId(3));
     for blob_id in [good, bad_chunk, bad_record] {
         put(&it.blobs, &it.at(), blob_id, &content(CHUNK)).await.expect("stored");
@@ -125,8 +125,8 @@ async fn only_a_copy_that_nobody_can_tell_goes_without_its_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_is_no_faster_than_it_is_asked_to_be() {
-    let it = Single::start().await;
+async fn copy_respects_the_requested_rate() {
+    let it = SingleServerCluster::start().await;
     let target_dir = TempDir::new().expect("a temporary directory");
     let target = Server::start(target_dir.path(), vec![it.node.clone()]).await;
     let bytes = content(1024 * 1024);
@@ -134,8 +134,15 @@ async fn a_copy_is_no_faster_than_it_is_asked_to_be() {
         put(&it.blobs, &it.at(), blob_id, &bytes).await.expect("stored");
         let begun = Instant::now();
         let (size, sha256) = (bytes.len() as u64, sha256(&bytes));
-        let order =
-            CopyOrder { blob_id, copy_id: COPY, source: it.at(), size, sha256, bytes_per_second, replaces: Vec::new() };
+        let order = ServerCopyRequest {
+            blob_id,
+            copy_id: COPY,
+            source: it.at(),
+            size,
+            sha256,
+            bytes_per_second,
+            replaces: Vec::new(),
+        };
         it.blobs.copy(&target.address(), order).await.expect("copied");
         begun.elapsed()
     };
@@ -146,11 +153,11 @@ async fn a_copy_is_no_faster_than_it_is_asked_to_be() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_scrub_finds_what_nobody_reads() {
-    let directory = Directory::new();
+async fn scrub_finds_damage_in_unread_copies() {
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
-    let never = Scrubbing { interval: Duration::ZERO, max_rate: 1024 * 1024 };
+    let never = ScrubOptions { interval: Duration::ZERO, max_rate: 1024 * 1024 };
     let server = Server::start_scrubbing(dir.path(), vec![node.clone()], never).await;
     let blob = |number: u128| BlobId(number << 112);
     for number in 1..=40 {
@@ -167,7 +174,7 @@ async fn a_scrub_finds_what_nobody_reads() {
     assert_eq!(damage_reports(&directory, blob(33)), []);
     server.server.shutdown().await.expect("stopped");
 
-    let at_once = Scrubbing { max_rate: 1024 * 1024 * 1024, ..never };
+    let at_once = ScrubOptions { max_rate: 1024 * 1024 * 1024, ..never };
     let server = Server::start_scrubbing(dir.path(), vec![node.clone()], at_once).await;
     wait_for_metric(server.server.monitored_at(), "scrub_last_completed", 1).await;
     assert!(metric(server.server.monitored_at(), "scrubbed_blobs_total").await <= 36);
@@ -179,7 +186,7 @@ async fn a_scrub_finds_what_nobody_reads() {
 
     // Periodic scrubs need no request.
     directory.with_ledger(|ledger| ledger.reports.clear());
-    let always = Scrubbing { interval: Duration::from_secs(1), max_rate: 1024 * 1024 * 1024 };
+    let always = ScrubOptions { interval: Duration::from_secs(1), max_rate: 1024 * 1024 * 1024 };
     let server = Server::start_scrubbing(dir.path(), vec![node], always).await;
     wait_for_metric(server.server.monitored_at(), "scrubbed_blobs_total", 80).await;
     wait_until("it is told by the new process", || !damage_reports(&directory, blob(33)).is_empty()).await;
@@ -188,10 +195,10 @@ async fn a_scrub_finds_what_nobody_reads() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_scrub_goes_on_within_a_blob_after_a_restart() {
     const MIB: u64 = 1024 * 1024;
-    let directory = Directory::new();
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
-    let slow = Scrubbing { interval: Duration::ZERO, max_rate: MIB };
+    let slow = ScrubOptions { interval: Duration::ZERO, max_rate: MIB };
     let server = Server::start_scrubbing(dir.path(), vec![node.clone()], slow).await;
     // Scrubbing this blob takes forty seconds.
     put(&client(), &server.address(), BlobId(7), &content(640 * CHUNK)).await.expect("stored");
@@ -200,23 +207,23 @@ async fn a_scrub_goes_on_within_a_blob_after_a_restart() {
     wait_for_metric(server.server.monitored_at(), "scrubbed_bytes_total", 3 * MIB).await;
     server.server.shutdown().await.expect("stopped");
 
-    let server = Server::start_scrubbing(dir.path(), vec![node], Scrubbing { max_rate: 1024 * MIB, ..slow }).await;
+    let server = Server::start_scrubbing(dir.path(), vec![node], ScrubOptions { max_rate: 1024 * MIB, ..slow }).await;
     wait_for_metric(server.server.monitored_at(), "scrub_last_completed", 1).await;
     assert!(metric(server.server.monitored_at(), "scrubbed_bytes_total").await <= 37 * MIB);
     assert_eq!(metric(server.server.monitored_at(), "scrub_damaged_total").await, 1);
 }
 
-async fn wait_for_metric(at: SocketAddr, name: &str, least: u64) {
+async fn wait_for_metric(at: SocketAddr, name: &str, min: u64) {
     let deadline = Instant::now() + DEADLINE;
-    while metric(at, name).await < least {
-        assert!(Instant::now() < deadline, "not in time: {name} is to be {least}");
+    while metric(at, name).await < min {
+        assert!(Instant::now() < deadline, "not in time: {name} is to be {min}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(
+    rerun_with_packs(
         module_path!(),
         &["only_a_copy_that_nobody_can_tell_goes_without_its_id", "a_scrub_goes_on_within_a_blob_after_a_restart"],
     );

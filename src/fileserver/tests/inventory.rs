@@ -10,7 +10,7 @@ use ringmaster_types::{BlobId, CopyId, CopySum, Epoch};
 /// A full page and a part of one.
 const BLOBS: u64 = 1050;
 
-fn reports(directory: &Directory, epoch: u64) -> Vec<InventoryReport> {
+fn reports(directory: &FakeDirectory, epoch: u64) -> Vec<InventoryReport> {
     let of_epoch = |report: &&InventoryReport| report.epoch == Epoch(epoch);
     directory.with_ledger(|ledger| ledger.reports.iter().filter(of_epoch).cloned().collect())
 }
@@ -22,7 +22,7 @@ fn blob_id(number: u64) -> BlobId {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_is_told_in_pages_after_each_new_epoch() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     wait_until("the empty store is told", || !reports(&it.directory, 1).is_empty()).await;
     let empty = reports(&it.directory, 1).remove(0);
     assert_eq!((empty.server_id, empty.after, empty.through, empty.items.len()), (it.at().server_id, None, None, 0));
@@ -39,7 +39,7 @@ async fn everything_is_told_in_pages_after_each_new_epoch() {
     let stored: BTreeMap<_, _> = putting.buffer_unordered(32).collect().await;
     // A copy whose record is lost is still reported as present.
     let lost = *stored.keys().nth(7).expect("there are more");
-    trailer::cut_off(&it.server.data_file(lost));
+    trailer::strip_trailer(&it.server.data_file(lost));
 
     it.directory.with_ledger(|ledger| ledger.refuses_reports = true);
     it.directory.raise_epoch(at.server_id);
@@ -84,8 +84,8 @@ async fn everything_is_told_in_pages_after_each_new_epoch() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_is_told_again_every_so_often_and_at_each_start() {
-    let directory = Directory::new();
+async fn inventory_repeats_periodically_and_at_each_start() {
+    let directory = FakeDirectory::new();
     directory.with_ledger(|ledger| ledger.inventory_ms = Some(100));
     // The first node is not there: the other gets the reports.
     let nodes = vec![bind().await.1, directory.node().await];
@@ -125,5 +125,5 @@ async fn everything_is_told_again_every_so_often_and_at_each_start() {
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(module_path!(), &["everything_is_told_in_pages_after_each_new_epoch"]);
+    rerun_with_packs(module_path!(), &["everything_is_told_in_pages_after_each_new_epoch"]);
 }

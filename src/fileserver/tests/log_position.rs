@@ -1,26 +1,26 @@
 //! A file server refuses deletions from a directory that is behind the highest log position that it was sent.
 
 use crate::support::*;
-use ringmaster_client::blobs::{BlobError, Blobs};
+use ringmaster_client::blobs::{BlobClient, BlobError};
 use ringmaster_protocol::batch;
-use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::capability::CapabilityMethod;
 use ringmaster_protocol::safe_mode::{LOG_POSITION, LogPosition};
 use ringmaster_types::{BlobId, CopyId};
 
 /// Deletes a copy with this value of the header, or without it as release 33ec411 does. Returns the status.
-async fn delete_with(it: &Single, blob: u128, header: Option<&str>) -> u16 {
+async fn delete_with(it: &SingleServerCluster, blob: u128, header: Option<&str>) -> u16 {
     let mut request = as_node(&it.at()).post(format!("{}/blobs/delete", it.server.url));
     if let Some(value) = header {
         request = request.header(LOG_POSITION, value);
     }
-    let request = request.bearer_auth(capability(&it.at(), Method::DeleteBatch, None));
+    let request = request.bearer_auth(capability(&it.at(), CapabilityMethod::DeleteBatch, None));
     let body = batch::write_deletions(&[(BlobId(blob), CopyId(1))]);
     request.body(body).send().await.expect("a response").status().as_u16()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deletions_from_behind_the_stored_position_are_refused() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     for blob in 1..=6 {
         put(&it.blobs, &it.at(), BlobId(blob), b"bytes").await.expect("stored");
     }

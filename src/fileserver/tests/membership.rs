@@ -7,8 +7,8 @@ use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::routing::post;
 use ringmaster_client::blobs::{BlobError, ServerAddress};
-use ringmaster_protocol::api::ServerState;
-use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
+use ringmaster_protocol::api::ServerStateName;
+use ringmaster_protocol::generation::{DIRECTORY_NODES, GenerationStamp};
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_types::{BlobId, ClusterId, Epoch, Generation, ServerId};
 use tokio::net::{TcpListener, TcpSocket};
@@ -43,13 +43,13 @@ async fn redirecting_node(to: &str) -> String {
     url
 }
 
-fn heartbeats(directory: &Directory, node: &str) -> usize {
+fn heartbeats(directory: &FakeDirectory, node: &str) -> usize {
     directory.with_ledger(|ledger| ledger.heartbeats.get(node).map_or(0, Vec::len))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_node_hears_of_it_however_slow_another_is() {
-    let directory = Directory::new();
+async fn slow_node_does_not_delay_heartbeats_to_others() {
+    let directory = FakeDirectory::new();
     let (one, two, three) = (directory.node().await, directory.node().await, directory.node().await);
     let dir = TempDir::new().expect("a temporary directory");
     // The third node is not configured: the server learns of it from the directory.
@@ -70,12 +70,12 @@ async fn every_node_hears_of_it_however_slow_another_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_learns_of_an_unknown_node_from_its_probe() {
-    let it = Single::start().await;
+async fn learns_of_an_unknown_node_from_its_probe() {
+    let it = SingleServerCluster::start().await;
     // The nodes that the server knows do not list this one.
-    let successor = Directory::new();
+    let successor = FakeDirectory::new();
     let node = successor.node().await;
-    let stamp = Stamp::new(Some(CLUSTER), Generation::default());
+    let stamp = GenerationStamp::new(Some(CLUSTER), Generation::default());
     let probe = as_node(&it.at()).get(format!("{}/healthz", it.at().url)).header(DIRECTORY_NODES, &node);
     let probe = stamp.headers().fold(probe, |probe, (name, value)| probe.header(name, value));
     wait_until("the node gets a heartbeat", || {
@@ -86,8 +86,8 @@ async fn it_learns_of_an_unknown_node_from_its_probe() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_registers_again_when_it_is_not_what_the_directory_thinks() {
-    let it = Single::start().await;
+async fn registers_again_when_the_directory_disagrees() {
+    let it = SingleServerCluster::start().await;
     let server_id = it.at().server_id;
     let registrations = || it.directory.with_ledger(|ledger| ledger.registrations);
 
@@ -96,7 +96,7 @@ async fn it_registers_again_when_it_is_not_what_the_directory_thinks() {
     wait_until("it registers when it is not known", || registrations() > before).await;
 
     let before = registrations();
-    it.directory.with_ledger(|ledger| ledger.state = Some(ServerState::Down));
+    it.directory.with_ledger(|ledger| ledger.state = Some(ServerStateName::Down));
     wait_until("it registers when it was declared down", || registrations() > before).await;
 
     let old = it.at();
@@ -112,7 +112,7 @@ async fn it_registers_again_when_it_is_not_what_the_directory_thinks() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restart_keeps_its_name_and_its_blobs() {
-    let directory = Directory::new();
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let bytes = content(1_500_000);
@@ -141,11 +141,11 @@ async fn a_restart_keeps_its_name_and_its_blobs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_waits_for_the_word_of_the_admission() {
+async fn call_waits_for_the_registration_response() {
     /// The server's own bound.
-    const PATIENCE: Duration = Duration::from_secs(2);
-    let directory = Directory::new();
-    directory.with_ledger(|ledger| ledger.lost_answers = 1);
+    const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
+    let directory = FakeDirectory::new();
+    directory.with_ledger(|ledger| ledger.lost_responses = 1);
     let dir = TempDir::new().expect("a temporary directory");
     let (server, url) = try_start(dir.path(), vec![directory.node().await]).await.expect("starts");
     wait_until("the directory has admitted it", || directory.with_ledger(|ledger| ledger.registrations > 0)).await;
@@ -153,7 +153,7 @@ async fn a_call_waits_for_the_word_of_the_admission() {
     // The response was lost, so the server learns of its admission when it retries.
     let (blobs, began) = (client(), Instant::now());
     while let Err(error) = put(&blobs, &address, BlobId(1), b"x").await {
-        assert!(began.elapsed() >= PATIENCE, "it did not wait: {error}");
+        assert!(began.elapsed() >= ADMISSION_TIMEOUT, "it did not wait: {error}");
         assert!(began.elapsed() < DEADLINE, "not in time: it is admitted: {error}");
     }
     assert_eq!(server.epoch(), Some(Epoch(1)));
@@ -161,10 +161,10 @@ async fn a_call_waits_for_the_word_of_the_admission() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redirect_is_not_followed() {
-    let directory = Directory::new();
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
-    let elsewhere = Directory::with(secret(), ClusterId(0xbad));
+    let elsewhere = FakeDirectory::with(secret(), ClusterId(0xbad));
     let astray = redirecting_node(&elsewhere.node().await).await;
     let server = Server::start(dir.path(), vec![astray, node]).await;
     assert_eq!(server.address().server_id, ServerId(1));
@@ -173,30 +173,30 @@ async fn a_redirect_is_not_followed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_with_another_secret_does_not_admit_it() {
-    let stranger = Directory::with(ClusterSecret::from_bytes([1; 32]), CLUSTER);
-    let node = stranger.node().await;
+    let foreign = FakeDirectory::with(ClusterSecret::from_bytes([1; 32]), CLUSTER);
+    let node = foreign.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let (server, _) = try_start(dir.path(), vec![node]).await.expect("starts");
     let admitted = tokio::time::timeout(Duration::from_millis(500), server.admitted()).await;
     assert!(admitted.is_err(), "it goes on asking");
-    assert_eq!(stranger.with_ledger(|ledger| ledger.registrations), 0);
+    assert_eq!(foreign.with_ledger(|ledger| ledger.registrations), 0);
     server.shutdown().await.expect("stopped");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_data_directory_of_another_cluster_is_not_taken() {
+async fn rejects_the_data_directory_of_another_cluster() {
     let dir = TempDir::new().expect("a temporary directory");
-    let own = Directory::new();
+    let own = FakeDirectory::new();
     let server = Server::start(dir.path(), vec![own.node().await]).await;
     server.server.shutdown().await.expect("stopped");
 
-    let other = Directory::with(secret(), ClusterId(0xbad));
+    let other = FakeDirectory::with(secret(), ClusterId(0xbad));
     let (server, _) = try_start(dir.path(), vec![other.node().await]).await.expect("starts");
     let error = tokio::time::timeout(DEADLINE, server.stopped()).await.expect("in time").expect_err("stops by itself");
     let text = format!("{error:#}");
     assert!(text.contains("belongs to cluster") && text.contains("cluster.directory"), "{text}");
 
-    let forgetful = Directory::new();
+    let forgetful = FakeDirectory::new();
     let another = TempDir::new().expect("a temporary directory");
     let node = forgetful.node().await;
     let first = Server::start(another.path(), vec![node.clone()]).await;
@@ -207,8 +207,8 @@ async fn the_data_directory_of_another_cluster_is_not_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_data_directory_that_is_in_use_or_not_its_own_is_not_taken() {
-    let directory = Directory::new();
+async fn rejects_a_locked_or_foreign_data_directory() {
+    let directory = FakeDirectory::new();
     let node = directory.node().await;
     let dir = TempDir::new().expect("a temporary directory");
     let server = Server::start(dir.path(), vec![node.clone()]).await;
@@ -247,10 +247,10 @@ async fn a_data_directory_that_is_in_use_or_not_its_own_is_not_taken() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shutdown_lets_running_requests_finish() {
     use futures_util::{StreamExt, stream};
-    use ringmaster_client::blobs::Blobs;
+    use ringmaster_client::blobs::BlobClient;
     use ringmaster_types::CopyId;
 
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let at = it.at();
     let (sender, receiver) = tokio::sync::mpsc::channel(1);
     let body = stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) }).boxed();
@@ -274,5 +274,5 @@ async fn a_shutdown_lets_running_requests_finish() {
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(module_path!(), &[]);
+    rerun_with_packs(module_path!(), &[]);
 }

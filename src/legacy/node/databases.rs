@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
-use ringmaster_domain::{Fault, Overlay, ReadStore, Store, Table, check};
-use ringmaster_rocks::Shared;
+use ringmaster_domain::{Fault, ReadStore, Store, StoreOverlay, Table, check};
+use ringmaster_rocks::RocksOptionsFactory;
 
 use super::raft::{self, APPLIED, Applied, COMMITTED, ENTRIES, Entry, LogId, MARKS, PURGED, Payload, USED, VOTE};
 use super::stores::Database;
@@ -16,7 +16,7 @@ const CATCH_UP: &str = "Start the cluster with release 279eb89, let this node ca
 
 /// Reads `state` and `raft` of `dir`, and writes their converted form to the empty folders of those names in `staging`.
 pub(super) fn convert(dir: &Path, staging: &Path) -> anyhow::Result<()> {
-    let shared = Shared::new();
+    let shared = RocksOptionsFactory::new();
     let pointer = dir.join("state/current");
     let generation = fs::read_to_string(&pointer).with_context(|| format!("cannot read {}", pointer.display()))?;
     let mut options = Database::options(&shared);
@@ -36,7 +36,7 @@ pub(super) fn convert(dir: &Path, staging: &Path) -> anyhow::Result<()> {
     verify(&old_state, &state)?;
 
     let log = Database::create(&shared, &staging.join("raft"), &[ENTRIES, MARKS])?;
-    let (mut old_ahead, mut ahead) = (Overlay::new(&old_state), Overlay::new(&state));
+    let (mut old_ahead, mut ahead) = (StoreOverlay::new(&old_state), StoreOverlay::new(&state));
     let last = convert_entries(&old_log, &log, applied, &mut old_ahead, &mut ahead)?;
     if !ahead.is_empty() {
         verify(&old_ahead, &ahead)?;
@@ -76,7 +76,8 @@ fn convert_entries(
         let mut entry: Entry = raft::open(&key, &bytes)?;
         let index = entry.id.index;
         if Some(index) == last {
-            // A crash while a snapshot was installed can leave entries that conflict with it. None of them is committed.
+            // A crash while a snapshot was installed can leave entries that conflict with it. None of them is
+            // committed.
             if Some(entry.id) != applied {
                 break;
             }
@@ -100,11 +101,11 @@ fn convert_entries(
 }
 
 fn convert_command(index: u64, command: &[u8], old: &mut dyn Store, new: &mut dyn Store) -> Result<Vec<u8>, Fault> {
-    let mut old_changes = Overlay::new(&*old);
+    let mut old_changes = StoreOverlay::new(&*old);
     // A rejection is a result like any other.
     let _ = machine::apply(&mut old_changes, index, &machine::record::decode_entry(command)?)?;
     let old_changes = old_changes.into_changes().collect();
-    let mut changes = Overlay::new(&*new);
+    let mut changes = StoreOverlay::new(&*new);
     convert_changes(old, &mut changes, old_changes)?;
     let entry = converted_entry::encode(changes.into_changes());
     converted_entry::apply(new, &entry)?;

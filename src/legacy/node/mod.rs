@@ -1,8 +1,8 @@
 //! Upgrades the data directory of a stopped directory node.
 //!
-//! The old databases are only read. The new ones are built and verified in `upgrading/`, which an interrupted run discards.
-//! Then `node.json` moves to `before-upgrade/`. From that point no release starts on the directory, and an interrupted run
-//! only has to finish the renames. The new `node.json` comes last.
+//! The old databases are only read. The new ones are built and verified in `upgrading/`, which an interrupted run
+//! discards. Then `node.json` moves to `before-upgrade/`. From that point no release starts on the directory, and an
+//! interrupted run only has to finish the renames. The new `node.json` comes last.
 
 mod databases;
 mod raft;

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use anyhow::Context;
 use ringmaster_domain::store::Row;
-use ringmaster_domain::{Fault, ReadStore, Scope, Store, Table};
-use ringmaster_rocks::Shared;
+use ringmaster_domain::{AccessScope, Fault, ReadStore, Store, Table};
+use ringmaster_rocks::RocksOptionsFactory;
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, Direction, IteratorMode, Options};
 
 /// Memtables of one database together, and of one column family: what a node uses for its state.
@@ -18,12 +18,17 @@ pub(super) struct Database {
 }
 
 impl Database {
-    pub(super) fn options(shared: &Shared) -> Options {
+    pub(super) fn options(shared: &RocksOptionsFactory) -> Options {
         shared.database(WRITE_BUFFERS)
     }
 
     /// Opens an existing database without writing to its folder.
-    pub(super) fn read(shared: &Shared, options: &Options, dir: &Path, names: &[&'static str]) -> anyhow::Result<Self> {
+    pub(super) fn read(
+        shared: &RocksOptionsFactory,
+        options: &Options,
+        dir: &Path,
+        names: &[&'static str],
+    ) -> anyhow::Result<Self> {
         anyhow::ensure!(
             dir.join("CURRENT").is_file(),
             "{} is missing or empty: check that it is mounted",
@@ -33,7 +38,7 @@ impl Database {
         Ok(Self { db: db.with_context(|| format!("cannot read {}", dir.display()))?, families: names.to_vec() })
     }
 
-    pub(super) fn create(shared: &Shared, dir: &Path, names: &[&'static str]) -> anyhow::Result<Self> {
+    pub(super) fn create(shared: &RocksOptionsFactory, dir: &Path, names: &[&'static str]) -> anyhow::Result<Self> {
         let db = DB::open_cf_descriptors(&Self::options(shared), dir, descriptors(shared, names));
         Ok(Self { db: db.with_context(|| format!("cannot create {}", dir.display()))?, families: names.to_vec() })
     }
@@ -73,7 +78,7 @@ impl Database {
     }
 }
 
-fn descriptors(shared: &Shared, names: &[&'static str]) -> Vec<ColumnFamilyDescriptor> {
+fn descriptors(shared: &RocksOptionsFactory, names: &[&'static str]) -> Vec<ColumnFamilyDescriptor> {
     let names = std::iter::once(&"default").chain(names);
     names.map(|name| ColumnFamilyDescriptor::new(*name, shared.column_family(WRITE_BUFFER))).collect()
 }
@@ -88,7 +93,7 @@ impl ReadStore for Database {
         self.rows_from(table.name(), from)?.take_while(|row| !is_past(row)).take(limit).collect()
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         None
     }
 }

@@ -11,10 +11,10 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::*;
-use crate::{Counts, Gate, Limits, Tls, serve_on};
-use ringmaster_trust::{Pair, provider};
+use crate::{ConnectionLimiter, ListenerLimits, ListenerMetrics, ListenerTls, serve_on};
+use ringmaster_trust::{CertificateKeyPair, provider};
 
-const SOON: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -24,38 +24,38 @@ const GO_AWAY: u8 = 7;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 const REFUSED_STREAM: [u8; 4] = [0, 0, 0, 7];
-const INITIAL_WINDOW_OF_NOTHING: [u8; 6] = [0, 4, 0, 0, 0, 0];
+const ZERO_INITIAL_WINDOW: [u8; 6] = [0, 4, 0, 0, 0, 0];
 
 struct Server {
     address: SocketAddr,
-    counts: Counts,
+    counts: ListenerMetrics,
     connector: TlsConnector,
     _served: tokio::task::JoinHandle<()>,
 }
 
-fn limits(short: Duration) -> Limits {
-    Limits { head: short, stall: short, ..Limits::default() }
+fn limits(short: Duration) -> ListenerLimits {
+    ListenerLimits { head: short, stall: short, ..ListenerLimits::default() }
 }
 
 /// Starts a server. `/much` returns a large response, and `/hang` never responds.
-async fn start(limits: Limits) -> Server {
+async fn start(limits: ListenerLimits) -> Server {
     let dir = tempfile::tempdir().expect("a directory");
     let (certificate, key) = (dir.path().join("c.pem"), dir.path().join("k.pem"));
-    let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate");
-    std::fs::write(&certificate, made.cert.pem()).expect("written");
+    let generated = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate");
+    std::fs::write(&certificate, generated.cert.pem()).expect("written");
     let mut file = ringmaster_platform::local::create_private(&key).expect("made");
-    std::io::Write::write_all(&mut file, made.signing_key.serialize_pem().as_bytes()).expect("written");
-    let pair = Pair::read(&certificate, &key).expect("they go together");
+    std::io::Write::write_all(&mut file, generated.signing_key.serialize_pem().as_bytes()).expect("written");
+    let pair = CertificateKeyPair::read(&certificate, &key).expect("they go together");
     let mut roots = rustls::RootCertStore::empty();
-    roots.add(made.cert.der().clone()).expect("a root");
+    roots.add(generated.cert.der().clone()).expect("a root");
     let client = rustls::ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     let mut client = client.expect("versions").with_root_certificates(roots).with_no_client_auth();
     client.alpn_protocols = vec![b"h2".to_vec()];
 
-    let counts = Counts::default();
+    let counts = ListenerMetrics::default();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
-    let service = service_fn(|request: Request<Arriving>| async move {
+    let service = service_fn(|request: Request<TimedRequestBody>| async move {
         let path = request.uri().path().to_owned();
         if path == "/hang" {
             std::future::pending::<()>().await;
@@ -69,10 +69,10 @@ async fn start(limits: Limits) -> Server {
         let length = if path == "/much" { 64 << 20 } else { 2 };
         Ok::<_, Infallible>(http::Response::new(Full::new(Bytes::from(vec![b'x'; length]))))
     });
-    let gate = Gate::new("test", limits, counts.clone());
+    let gate = ConnectionLimiter::new("test", limits, counts.clone());
     let config = pair.config;
-    let tls = Tls::users(Arc::new(move || Arc::clone(&config)));
-    let served = tokio::spawn(serve_on(listener.into(), gate, Some(tls), service, CancellationToken::new(), SOON));
+    let tls = ListenerTls::users(Arc::new(move || Arc::clone(&config)));
+    let served = tokio::spawn(serve_on(listener.into(), gate, Some(tls), service, CancellationToken::new(), TIMEOUT));
     Server { address, counts, connector: TlsConnector::from(Arc::new(client)), _served: served }
 }
 
@@ -88,11 +88,11 @@ impl Server {
     }
 
     fn cut(&self, why: &'static str) -> u64 {
-        self.counts.cut.get_or_create(&crate::metrics::Of { listener: "test", what: why }).get()
+        self.counts.cut.get_or_create(&crate::metrics::ConnectionLabels { listener: "test", what: why }).get()
     }
 
     /// Asserts that a new client is served.
-    async fn serves(&self) {
+    async fn assert_serves(&self) {
         let mut client = self.connect(&[]).await;
         client.send(&request(1, "/", END_STREAM)).await.expect("sent");
         client.until(|kind, _, _| kind == HEADERS).await.expect("an answer");
@@ -132,7 +132,7 @@ impl Client {
             self.stream.read_exact(&mut payload).await.ok()?;
             Some((head[3], head[4], u32::from_be_bytes([head[5], head[6], head[7], head[8]]), payload))
         };
-        tokio::time::timeout(SOON, reading).await.expect("in time")
+        tokio::time::timeout(TIMEOUT, reading).await.expect("in time")
     }
 
     async fn until(&mut self, mut wanted: impl FnMut(u8, u32, &[u8]) -> bool) -> Option<()> {
@@ -144,7 +144,7 @@ impl Client {
         }
     }
 
-    async fn is_ended(&mut self) {
+    async fn wait_for_close(&mut self) {
         while let Some((kind, ..)) = self.next().await {
             if kind == GO_AWAY {
                 return;
@@ -167,24 +167,24 @@ fn request(stream: u32, path: &str, flags: u8) -> Vec<u8> {
 
 #[tokio::test]
 async fn many_requests_share_a_connection_up_to_a_limit() {
-    let server = start(limits(SOON)).await;
+    let server = start(limits(TIMEOUT)).await;
     let mut client = server.connect(&[]).await;
     let mut sent = Vec::new();
-    for at in 0..MOST_STREAMS {
+    for at in 0..MAX_STREAMS {
         sent.extend(request(1 + 2 * at, "/", END_STREAM));
     }
     client.send(&sent).await.expect("sent");
-    let mut answered = 0;
+    let mut responses = 0;
     let all = |kind, _, _: &[u8]| {
-        answered += u32::from(kind == HEADERS);
-        answered == MOST_STREAMS
+        responses += u32::from(kind == HEADERS);
+        responses == MAX_STREAMS
     };
     client.until(all).await.expect("all are answered");
 
     // Unfinished requests stay in flight, and each stream beyond the limit is refused individually.
     let mut client = server.connect(&[]).await;
     let mut sent = Vec::new();
-    for at in 0..MOST_STREAMS + 20 {
+    for at in 0..MAX_STREAMS + 20 {
         sent.extend(request(1 + 2 * at, "/", 0));
     }
     client.send(&sent).await.expect("sent");
@@ -194,12 +194,12 @@ async fn many_requests_share_a_connection_up_to_a_limit() {
         refused == 20
     };
     client.until(rest).await.expect("the rest is refused");
-    server.serves().await;
+    server.assert_serves().await;
 }
 
 #[tokio::test]
-async fn an_answer_ends_after_its_request() {
-    let server = start(limits(SOON)).await;
+async fn response_ends_after_its_request() {
+    let server = start(limits(TIMEOUT)).await;
     let mut client = server.connect(&[]).await;
     client.send(&request(1, "/early", 0)).await.expect("sent");
     client.until(|kind, stream, _| (kind, stream) == (HEADERS, 1)).await.expect("an answer");
@@ -211,8 +211,8 @@ async fn an_answer_ends_after_its_request() {
 }
 
 #[tokio::test]
-async fn who_only_calls_off_loses_the_connection() {
-    let server = start(limits(SOON)).await;
+async fn closes_connection_that_only_resets_streams() {
+    let server = start(limits(TIMEOUT)).await;
     for pause in [false, true] {
         let mut client = server.connect(&[]).await;
         for at in 0..10_000 {
@@ -230,45 +230,45 @@ async fn who_only_calls_off_loses_the_connection() {
                 break;
             }
         }
-        client.is_ended().await;
+        client.wait_for_close().await;
     }
     assert!(server.cut("resets") >= 1);
-    server.serves().await;
+    server.assert_serves().await;
 }
 
 #[tokio::test]
-async fn an_answer_that_is_not_taken_ends_the_connection() {
+async fn unread_response_closes_the_connection() {
     let server = start(limits(Duration::from_millis(300))).await;
-    let mut client = server.connect(&INITIAL_WINDOW_OF_NOTHING).await;
+    let mut client = server.connect(&ZERO_INITIAL_WINDOW).await;
     client.send(&request(1, "/much", END_STREAM)).await.expect("sent");
-    client.is_ended().await;
-    server.serves().await;
+    client.wait_for_close().await;
+    server.assert_serves().await;
 }
 
 #[tokio::test]
-async fn who_says_nothing_in_a_handshake_or_behind_it_is_cut() {
+async fn closes_silent_connections_during_and_after_handshake() {
     let server = start(limits(Duration::from_millis(300))).await;
     let mut silent = TcpStream::connect(server.address).await.expect("it listens");
     let mut half = TcpStream::connect(server.address).await.expect("it listens");
     half.write_all(&[22, 3, 1]).await.expect("sent");
-    let mut said = Vec::new();
+    let mut response = Vec::new();
     for stream in [&mut silent, &mut half] {
-        let ended = tokio::time::timeout(SOON, stream.read_to_end(&mut said)).await.expect("in time");
-        assert!(ended.is_err() || said.is_empty(), "{said:?}");
+        let ended = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut response)).await.expect("in time");
+        assert!(ended.is_err() || response.is_empty(), "{response:?}");
     }
     assert_eq!(server.cut("handshake"), 2);
     // This client sends only the connection preface.
-    server.connect(&[]).await.is_ended().await;
+    server.connect(&[]).await.wait_for_close().await;
     assert_eq!(server.cut("silent"), 1);
-    server.serves().await;
+    server.assert_serves().await;
 }
 
 #[tokio::test]
-async fn who_speaks_plainly_is_told_to_speak_tls() {
-    let server = start(limits(SOON)).await;
+async fn plain_http_gets_a_hint_to_use_tls() {
+    let server = start(limits(TIMEOUT)).await;
     let mut plain = TcpStream::connect(server.address).await.expect("it listens");
     plain.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("sent");
-    let mut said = String::new();
-    tokio::time::timeout(SOON, plain.read_to_string(&mut said)).await.expect("in time").expect("an answer");
-    assert!(said.starts_with("HTTP/1.1 400 ") && said.contains("https://"), "{said}");
+    let mut response = String::new();
+    tokio::time::timeout(TIMEOUT, plain.read_to_string(&mut response)).await.expect("in time").expect("an answer");
+    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("https://"), "{response}");
 }

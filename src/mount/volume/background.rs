@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use ringmaster_platform::task;
-use ringmaster_protocol::fs::{DRAFT_SECS, Edit};
+use ringmaster_protocol::fs::{DRAFT_SECS, EditParams};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Volume;
-use crate::notices::Cached;
+use crate::invalidation::KernelCacheItem;
 
 const TICK: Duration = Duration::from_secs(1);
 /// Linux's default for dirty pages.
@@ -58,7 +58,7 @@ impl Volume {
     async fn renew_draft(&self, ino: u64) {
         let Some(file) = self.open_file(ino).filter(|file| file.local().is_some_and(|it| !it.linked)) else { return };
         let Some(draft) = file.state.read().await.draft else { return };
-        self.send_to_draft(draft, &Edit::default(), None).await.ok();
+        self.send_to_draft(draft, &EditParams::default(), None).await.ok();
     }
 
     /// Commits all open files and refuses further changes. Returns the number of commits that failed.
@@ -66,7 +66,7 @@ impl Volume {
         let failed = self.failed_commits.load(SeqCst);
         let mut closing = Box::pin(async {
             // Makes the kernel write out the pages that were changed through `mmap`.
-            self.notices.invalidate(self.open_inodes().into_iter().map(Cached::Pages)).await.ok();
+            self.invalidator.invalidate(self.open_inodes().into_iter().map(KernelCacheItem::Pages)).await.ok();
             self.is_stopping.store(true, SeqCst);
             stream::iter(self.open_inodes()).for_each_concurrent(PARALLEL_FILES, |ino| self.finish(ino)).await;
             self.lease.end(&self.remote).await;

@@ -1,6 +1,7 @@
 //! Commits the changes of an open file: as one patch if they fit, otherwise through a draft.
 //!
-//! A commit whose outcome is unknown is never sent again, because it may have taken effect. Its data is kept for the user instead.
+//! A commit whose outcome is unknown is never sent again, because it may have taken effect. Its data is kept for the
+//! user instead.
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,17 +9,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use fuser::Errno;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use ringmaster_protocol::fs::{Edit, Inode, Patch};
+use ringmaster_protocol::fs::{EditParams, InodeInfo, PatchParams};
 use tokio::sync::SemaphorePermit;
 
 use super::Volume;
 use crate::Result;
-use crate::attributes::Attributes;
-use crate::dirty::{Dirty, Edits};
-use crate::early::EarlyUpload;
-use crate::notices::Cached;
-use crate::open_file::State;
-use crate::uploader::{Draft, discard_draft};
+use crate::attributes::InodeAttributes;
+use crate::dirty::{CommitEdits, DirtyData};
+use crate::early_upload::EarlyUpload;
+use crate::invalidation::KernelCacheItem;
+use crate::open_file::OpenInodeState;
+use crate::uploader::{DraftGuard, discard_draft};
 
 /// After this many drafts have lost to other writers, a commit gives up atomicity in order to finish.
 const DRAFT_ATTEMPTS: usize = 3;
@@ -30,12 +31,12 @@ const PARALLEL_PATCHES: usize = 8;
 
 impl Volume {
     /// Makes the changes durable. Does nothing for an unlinked file, which does not outlive the mount anyway.
-    pub(super) async fn commit(&self, state: &mut State) -> Result<()> {
+    pub(super) async fn commit(&self, state: &mut OpenInodeState) -> Result<()> {
         if state.draft.is_some() { Ok(()) } else { self.write_back(state).await }
     }
 
     /// Leaves the file without uncommitted changes, even if it fails.
-    pub(super) async fn write_back(&self, state: &mut State) -> Result<()> {
+    pub(super) async fn write_back(&self, state: &mut OpenInodeState) -> Result<()> {
         if state.dirty.is_none() {
             return Ok(());
         }
@@ -47,8 +48,8 @@ impl Volume {
         result.inspect_err(|errno| self.fail(state, *errno))
     }
 
-    async fn upload(&self, state: &mut State) -> Result<()> {
-        let early = state.dirty.as_mut().and_then(Dirty::take_early).filter(|_| state.draft.is_none());
+    async fn upload(&self, state: &mut OpenInodeState) -> Result<()> {
+        let early = state.dirty.as_mut().and_then(DirtyData::take_early).filter(|_| state.draft.is_none());
         let Some(dirty) = &state.dirty else { return Ok(()) };
         if let Some(draft) = state.draft {
             let staged = self.stage(draft, dirty, dirty.edits(None)).await;
@@ -59,26 +60,31 @@ impl Volume {
         } else {
             let inode = self.send_all(state, dirty, early).await?;
             state.dirty = None;
-            self.patched(state, &inode);
+            self.record_commit(state, &inode);
         }
         Ok(())
     }
 
-    fn patched(&self, state: &mut State, inode: &Inode) {
+    fn record_commit(&self, state: &mut OpenInodeState, inode: &InodeInfo) {
         // The kernel's pages stay valid unless another client has committed in between.
         if inode.version == state.paged_version + 1 {
             state.paged_version = inode.version;
         }
-        state.last_commit = Some(Attributes::new(inode, state.base.as_of));
-        self.adopt(state, self.changed(inode));
+        state.last_commit = Some(InodeAttributes::new(inode, state.base.as_of));
+        self.adopt(state, self.cache_response(inode));
     }
 
-    async fn send_all(&self, state: &State, dirty: &Dirty, mut early: Option<EarlyUpload>) -> Result<Inode> {
+    async fn send_all(
+        &self,
+        state: &OpenInodeState,
+        dirty: &DirtyData,
+        mut early: Option<EarlyUpload>,
+    ) -> Result<InodeInfo> {
         if let Some(inode) = self.with_quota(|| self.send_through_draft(state, dirty, early.take())).await? {
             return Ok(inode);
         }
         let send = |edit, bases: Vec<u64>| async move {
-            let patch = Patch { set: dirty.set, ..guarded(state, edit, dirty.writer) };
+            let patch = PatchParams { set: dirty.set, ..conditional_patch(state, edit, dirty.writer) };
             self.with_quota(|| self.send(state.base.file_id, &patch, &bases, Some(dirty))).await
         };
         let (first, rest) = dirty.edits(None);
@@ -98,13 +104,14 @@ impl Volume {
         result
     }
 
-    /// `None` if the changes have to be sent directly: they fit into one patch, or other writers were faster every time.
+    /// `None` if the changes have to be sent directly: they fit into one patch, or other writers were faster every
+    /// time.
     async fn send_through_draft(
         &self,
-        state: &State,
-        dirty: &Dirty,
+        state: &OpenInodeState,
+        dirty: &DirtyData,
         early: Option<EarlyUpload>,
-    ) -> Result<Option<Inode>> {
+    ) -> Result<Option<InodeInfo>> {
         if let Some(early) = early {
             let edits = dirty.edits(Some(&early));
             if let Ok(draft) = early.finish().await
@@ -126,9 +133,20 @@ impl Volume {
         if empty { Err(Errno::EIO) } else { Ok(None) }
     }
 
-    /// Completes a draft and commits it. `None` after a concurrent patch or a lost draft, which are worth another attempt.
-    async fn commit_draft(&self, state: &State, dirty: &Dirty, draft: Draft, edits: Edits) -> Result<Option<Inode>> {
-        let patch = Patch { draft: Some(draft.id), set: dirty.set, ..guarded(state, Edit::default(), dirty.writer) };
+    /// Completes a draft and commits it. `None` after a concurrent patch or a lost draft, which are worth another
+    /// attempt.
+    async fn commit_draft(
+        &self,
+        state: &OpenInodeState,
+        dirty: &DirtyData,
+        draft: DraftGuard,
+        edits: CommitEdits,
+    ) -> Result<Option<InodeInfo>> {
+        let patch = PatchParams {
+            draft: Some(draft.id),
+            set: dirty.set,
+            ..conditional_patch(state, EditParams::default(), dirty.writer)
+        };
         let attempt = async {
             self.stage(draft.id, dirty, edits).await?;
             self.send(state.base.file_id, &patch, &base_versions(state, dirty.truncate), None).await
@@ -148,7 +166,7 @@ impl Volume {
         Ok(None)
     }
 
-    async fn stage(&self, draft: u64, dirty: &Dirty, (first, rest): Edits) -> Result<()> {
+    async fn stage(&self, draft: u64, dirty: &DirtyData, (first, rest): CommitEdits) -> Result<()> {
         let send = |edit| async move { self.send_to_draft(draft, &edit, Some(dirty)).await.map(drop) };
         send(first).await?;
         stream::iter(rest).map(send).buffer_unordered(PARALLEL_PATCHES).try_collect().await
@@ -157,28 +175,28 @@ impl Volume {
     pub(super) async fn send(
         &self,
         file_id: u64,
-        patch: &Patch,
+        patch: &PatchParams,
         bases: &[u64],
-        dirty: Option<&Dirty>,
-    ) -> Result<Inode> {
+        dirty: Option<&DirtyData>,
+    ) -> Result<InodeInfo> {
         let (body, _memory) = self.body(&patch.edit, dirty).await?;
         self.uploader.patch(file_id, patch, bases, &body).await
     }
 
     /// Returns the size of the draft.
-    pub(super) async fn send_to_draft(&self, draft: u64, edit: &Edit, dirty: Option<&Dirty>) -> Result<u64> {
+    pub(super) async fn send_to_draft(&self, draft: u64, edit: &EditParams, dirty: Option<&DirtyData>) -> Result<u64> {
         let (body, _memory) = self.body(edit, dirty).await?;
         self.uploader.patch_draft(draft, edit, &body).await
     }
 
-    async fn body(&self, edit: &Edit, dirty: Option<&Dirty>) -> Result<(Bytes, Option<SemaphorePermit<'_>>)> {
+    async fn body(&self, edit: &EditParams, dirty: Option<&DirtyData>) -> Result<(Bytes, Option<SemaphorePermit<'_>>)> {
         let Some(dirty) = dirty else { return Ok((Bytes::new(), None)) };
         let memory = self.uploader.reserve(dirty.body_size(edit)).await;
         Ok((dirty.body(edit)?, memory))
     }
 
     /// Commits a change of size separately, so that a refusal loses nothing.
-    pub(super) async fn resize_now(&self, state: &mut State, edit: Edit, writer: u64) -> Result<()> {
+    pub(super) async fn resize_now(&self, state: &mut OpenInodeState, edit: EditParams, writer: u64) -> Result<()> {
         self.write_back(state).await?;
         if let Some(draft) = state.draft {
             state.base.size = self.send_to_draft(draft, &edit, None).await?;
@@ -186,8 +204,8 @@ impl Volume {
             state.publish();
         } else {
             let bases = base_versions(state, edit.truncate);
-            let inode = self.send(state.base.file_id, &guarded(state, edit, writer), &bases, None).await?;
-            self.patched(state, &inode);
+            let inode = self.send(state.base.file_id, &conditional_patch(state, edit, writer), &bases, None).await?;
+            self.record_commit(state, &inode);
         }
         Ok(())
     }
@@ -197,7 +215,7 @@ impl Volume {
     }
 
     /// Fails the open descriptors of a file whose locks were lost.
-    pub(super) fn fence(&self, state: &mut State) -> Result<()> {
+    pub(super) fn fence(&self, state: &mut OpenInodeState) -> Result<()> {
         if state.lease().is_none_or(|lease| Some(lease) == self.lease.current()) {
             return Ok(());
         }
@@ -206,7 +224,7 @@ impl Volume {
         Err(Errno::ESTALE)
     }
 
-    pub(super) fn fail(&self, state: &mut State, errno: Errno) {
+    pub(super) fn fail(&self, state: &mut OpenInodeState, errno: Errno) {
         (state.failures, state.last_failure, state.paged_version) = (state.failures + 1, errno, 0);
         state.last_commit = None;
         let Some(dirty) = state.dirty.take() else { return };
@@ -214,9 +232,9 @@ impl Volume {
         self.failed_commits.fetch_add(1, Relaxed);
         self.inodes().expire(file_id);
         state.publish();
-        self.notices.invalidate_attributes(state.ino);
-        self.notices.invalidate([Cached::Pages(state.ino)]);
-        match tokio::task::block_in_place(|| dirty.keep(file_id, state.base.version, self.random_id())) {
+        self.invalidator.invalidate_attributes(state.ino);
+        self.invalidator.invalidate([KernelCacheItem::Pages(state.ino)]);
+        match tokio::task::block_in_place(|| dirty.save_for_recovery(file_id, state.base.version, self.random_id())) {
             Ok(Some(path)) => {
                 tracing::error!(file_id, %error, "a commit failed: its data is kept in {}", path.display())
             }
@@ -227,17 +245,17 @@ impl Volume {
 }
 
 /// A patch that the cluster refuses if the file was replaced or its locks were lost.
-fn guarded(state: &State, edit: Edit, writer: u64) -> Patch {
-    Patch { edit, writer, origin: Some(state.base.origin), lease: state.lease(), ..Patch::default() }
+fn conditional_patch(state: &OpenInodeState, edit: EditParams, writer: u64) -> PatchParams {
+    PatchParams { edit, writer, origin: Some(state.base.origin), lease: state.lease(), ..PatchParams::default() }
 }
 
 /// The versions that a change builds on, and that a rollback must not have lost. A rewrite from the start needs none.
-fn base_versions(state: &State, truncate: Option<u64>) -> Vec<u64> {
+fn base_versions(state: &OpenInodeState, truncate: Option<u64>) -> Vec<u64> {
     if truncate == Some(0) {
         return Vec::new();
     }
     let own = state.last_commit.filter(|own| (own.file_id, own.origin) == (state.base.file_id, state.base.origin));
-    own.iter().chain([&state.base]).map(|seen| seen.version).collect()
+    own.iter().chain([&state.base]).map(|attributes| attributes.version).collect()
 }
 
 #[cfg(test)]

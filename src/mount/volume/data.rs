@@ -7,16 +7,16 @@ use std::sync::atomic::Ordering::SeqCst;
 use bytes::Bytes;
 use fuser::{Errno, WriteFlags};
 use nix::libc;
-use ringmaster_protocol::fs::{Edit, PosixChange};
+use ringmaster_protocol::fs::{EditParams, PosixUpdate};
 
 use super::Volume;
 use crate::Result;
-use crate::blocks::Fetched;
-use crate::cache::Content;
-use crate::calls::Call;
-use crate::dirty::{Change, Dirty};
-use crate::notices::Cached;
-use crate::open_file::{Descriptor, State};
+use crate::blocks::FetchedRange;
+use crate::cache::CacheContentKey;
+use crate::calls::FuseCall;
+use crate::dirty::{DirtyData, FileDataChange};
+use crate::invalidation::KernelCacheItem;
+use crate::open_file::{OpenDescriptor, OpenInodeState};
 use crate::ranges::overlap;
 
 /// A change that grows a file by more than this resizes it in the cluster first, so that the same call reports `EFBIG`
@@ -26,7 +26,7 @@ const MAX_UNCHECKED_GROWTH: u64 = 1 << 30;
 impl Volume {
     pub(crate) async fn read(&self, handle: u64, range: Range<u64>) -> Result<Bytes> {
         let descriptor = self.descriptor(handle)?;
-        let streak = descriptor.streak.lock().advance(&range);
+        let sequential_bytes = descriptor.read_tracker.lock().advance(&range);
         let mut state = descriptor.file.state.read().await;
         if state.draft.is_none() {
             let current = self.committed(state.ino).await?;
@@ -42,27 +42,28 @@ impl Volume {
         let content = state.content(self.inodes().epoch);
         match &state.dirty {
             Some(dirty) if !range.is_empty() => {
-                let committed =
-                    self.read_committed(state.ino, content, state.base.size, dirty.needed(stored), streak).await?;
+                let committed = self
+                    .read_committed(state.ino, content, state.base.size, dirty.needed(stored), sequential_bytes)
+                    .await?;
                 Ok(dirty.overlay(state.base.size, &range, &committed)?)
             }
-            _ => self.read_committed(state.ino, content, state.base.size, stored, streak).await,
+            _ => self.read_committed(state.ino, content, state.base.size, stored, sequential_bytes).await,
         }
     }
 
     async fn read_committed(
         &self,
         ino: u64,
-        content: Content,
+        content: CacheContentKey,
         size: u64,
         range: Range<u64>,
-        streak: u64,
+        sequential_bytes: u64,
     ) -> Result<Bytes> {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
         let length = range.end - range.start;
-        let Fetched { bytes, is_exact } = self.blocks.read(content, size, range, streak).await?;
+        let FetchedRange { bytes, is_exact } = self.blocks.read(content, size, range, sequential_bytes).await?;
         if !is_exact {
             // A reader sees another client's patches, as on a local disk, but never the bytes of a replacement.
             self.fetch(ino).await?;
@@ -74,62 +75,63 @@ impl Volume {
 
     pub(crate) async fn read_link(&self, ino: u64) -> Result<Bytes> {
         let link = self.committed(ino).await?;
-        let content = Content { id: link.file_id, is_draft: false, version: link.version, epoch: self.inodes().epoch };
+        let content =
+            CacheContentKey { id: link.file_id, is_draft: false, version: link.version, epoch: self.inodes().epoch };
         self.read_committed(ino, content, link.size, 0..link.size, 0).await
     }
 
     pub(crate) async fn write(
         &self,
-        call: &Call,
+        call: &FuseCall,
         handle: u64,
         offset: u64,
         data: &[u8],
-        how: WriteFlags,
+        write_flags: WriteFlags,
         flags: i32,
     ) -> Result<()> {
         let descriptor = self.descriptor(handle)?;
-        if how.contains(WriteFlags::FUSE_WRITE_CACHE) {
+        if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
             call.mapper.get_or_init(|| descriptor.opener);
             // The kernel now considers the page clean, so the write is recorded even if the call is abandoned.
             let state = &mut *descriptor.file.state.write().await;
-            return self.change(&Call::default(), &descriptor, state, Change::Write(offset, data)).await;
+            return self.change(&FuseCall::default(), &descriptor, state, FileDataChange::Write(offset, data)).await;
         }
         let mut state = descriptor.file.state.write().await;
-        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+        if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             self.drop_privileges(&mut state).await?;
         }
         if flags & libc::O_APPEND == 0 {
-            return self.change(call, &descriptor, &mut state, Change::Write(offset, data)).await;
+            return self.change(call, &descriptor, &mut state, FileDataChange::Write(offset, data)).await;
         }
         if offset != state.attributes().size {
             state.paged_version = 0;
         }
-        self.change(call, &descriptor, &mut state, Change::Append(data)).await?;
+        self.change(call, &descriptor, &mut state, FileDataChange::Append(data)).await?;
         // Appends bypass the page cache, so the kernel does not follow them with `fsync`.
         if flags & libc::O_DSYNC != 0 {
             self.commit(&mut state).await?;
         }
         let ino = state.ino;
         drop(state);
-        // Not every kernel drops the last page, whose padding would then be read in place of the appended bytes. A write
-        // through the page cache updates that page, and keeps it locked until the reply.
+        // Not every kernel drops the last page, whose padding would then be read in place of the appended bytes. A
+        // write through the page cache updates that page, and keeps it locked until the reply.
         if descriptor.is_direct {
-            self.notices.invalidate([Cached::Tail { ino, offset }]).await.ok();
+            self.invalidator.invalidate([KernelCacheItem::Tail { ino, offset }]).await.ok();
         }
         Ok(())
     }
 
     /// Clears the set-ID bits, in the cases that the kernel leaves to the file system.
-    pub(super) async fn drop_privileges(&self, state: &mut State) -> Result<()> {
+    pub(super) async fn drop_privileges(&self, state: &mut OpenInodeState) -> Result<()> {
         if let mode @ Some(_) = state.base.unprivileged_mode() {
-            self.set_on_open_file(state, &PosixChange { mode, ..PosixChange::default() }).await?;
-            self.notices.invalidate_attributes(state.ino);
+            self.set_on_open_file(state, &PosixUpdate { mode, ..PosixUpdate::default() }).await?;
+            self.invalidator.invalidate_attributes(state.ino);
         }
         Ok(())
     }
 
     /// Reserves no space: every write is stored in a new place.
-    pub(crate) async fn allocate(&self, call: &Call, handle: u64, range: Range<u64>, mode: i32) -> Result<()> {
+    pub(crate) async fn allocate(&self, call: &FuseCall, handle: u64, range: Range<u64>, mode: i32) -> Result<()> {
         let descriptor = self.descriptor(handle)?;
         let state = &mut *descriptor.file.state.write().await;
         let extend = if mode & libc::FALLOC_FL_KEEP_SIZE == 0 { range.end } else { 0 };
@@ -139,28 +141,30 @@ impl Volume {
             libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE => range,
             _ => return Err(Errno::EOPNOTSUPP),
         };
-        self.change(call, &descriptor, state, Change::Allocate { zero: &zero, extend }).await
+        self.change(call, &descriptor, state, FileDataChange::Allocate { zero: &zero, extend }).await
     }
 
     /// Adds a change to the next commit, committing earlier changes first if it does not fit.
     pub(super) async fn change(
         &self,
-        call: &Call,
-        descriptor: &Descriptor,
-        state: &mut State,
-        change: Change<'_>,
+        call: &FuseCall,
+        descriptor: &OpenDescriptor,
+        state: &mut OpenInodeState,
+        change: FileDataChange<'_>,
     ) -> Result<()> {
         descriptor.check(state)?;
         if self.is_stopping.load(SeqCst) {
             return Err(Errno::ENOTCONN);
         }
         let writer = descriptor.writer.ok_or(Errno::EBADF)?;
-        if let Change::Write(extend, _) | Change::Truncate(extend) | Change::Allocate { extend, .. } = change
+        if let FileDataChange::Write(extend, _)
+        | FileDataChange::Truncate(extend)
+        | FileDataChange::Allocate { extend, .. } = change
             && extend > state.attributes().size.saturating_add(MAX_UNCHECKED_GROWTH)
         {
-            self.resize_now(state, Edit { extend, ..Edit::default() }, writer).await?;
+            self.resize_now(state, EditParams { extend, ..EditParams::default() }, writer).await?;
         }
-        if state.dirty.as_ref().is_some_and(|dirty| !dirty.admits(change)) {
+        if state.dirty.as_ref().is_some_and(|dirty| !dirty.can_add(change)) {
             self.write_back(state).await?;
         }
         call.check()?;
@@ -185,16 +189,16 @@ impl Volume {
         })
     }
 
-    fn record(&self, state: &mut State, writer: u64, change: Change<'_>) -> io::Result<()> {
+    fn record(&self, state: &mut OpenInodeState, writer: u64, change: FileDataChange<'_>) -> io::Result<()> {
         let was_clean = state.dirty.is_none();
-        let dirty = state.dirty.get_or_insert_with(|| Dirty::new(self.cache.clone()));
+        let dirty = state.dirty.get_or_insert_with(|| DirtyData::new(self.cache.clone()));
         if let Err(error) = dirty.apply(change) {
             state.dirty.take_if(|_| was_clean);
             return Err(error);
         }
         let now = Some(self.now_ns());
         (dirty.writer, dirty.set.mtime_ns, dirty.set.ctime_ns) = (writer, now, now);
-        if let (Change::Write(offset, _), None) = (change, state.draft) {
+        if let (FileDataChange::Write(offset, _), None) = (change, state.draft) {
             dirty.upload_early(&self.uploader, state.base.file_id, offset);
         }
         state.publish();

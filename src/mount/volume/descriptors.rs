@@ -6,22 +6,22 @@ use fuser::{Errno, FopenFlags};
 use nix::libc;
 use parking_lot::Mutex;
 
-use super::names::NewEntry;
-use super::{Entry, Opened, Volume, gate_of};
+use super::names::NewInodeSpec;
+use super::{InodeReply, OpenReply, Volume, name_lock_index};
 use crate::Result;
-use crate::attributes::Attributes;
-use crate::calls::Call;
-use crate::dirty::Change;
-use crate::inodes::Place;
-use crate::open_file::{Descriptor, OpenFile};
+use crate::attributes::InodeAttributes;
+use crate::calls::FuseCall;
+use crate::dirty::FileDataChange;
+use crate::inodes::DentryKey;
+use crate::open_file::{OpenDescriptor, OpenInode};
 
 const fn writes(flags: i32) -> bool {
     flags & (libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC) != 0
 }
 
 impl Volume {
-    pub(crate) async fn open(&self, call: &Call, ino: u64, flags: i32, is_root: bool) -> Result<Opened> {
-        let _gate = self.gates[gate_of(self.place(ino)?)].read().await;
+    pub(crate) async fn open(&self, call: &FuseCall, ino: u64, flags: i32, is_root: bool) -> Result<OpenReply> {
+        let _name_lock = self.name_locks[name_lock_index(self.dentry(ino)?)].read().await;
         let attributes = match self.open_file(ino).and_then(|file| file.local()) {
             Some(local) if !local.linked => local,
             _ => self.revalidate(ino).await?,
@@ -33,30 +33,35 @@ impl Volume {
         self.drop_outdated_pages(&*self.descriptor(opened.handle)?).await;
         let truncated =
             if flags & libc::O_TRUNC == 0 { Ok(()) } else { self.truncate(call, opened.handle, is_root).await };
-        self.deliver(opened, truncated.and(call.check())).await
+        self.release_on_error(opened, truncated.and(call.check())).await
     }
 
-    async fn revalidate(&self, ino: u64) -> Result<Attributes> {
+    async fn revalidate(&self, ino: u64) -> Result<InodeAttributes> {
         let (attributes, name) = self.fetch(ino).await?;
         let mut inodes = self.inodes();
         let node = inodes.node(ino)?;
-        let place = Place::new(node.place.parent, &name);
+        let dentry = DentryKey::new(node.dentry.parent, &name);
         // After another client's rename, the path that the kernel has cached may lead to another file.
-        if std::mem::replace(&mut node.place, place) == place { Ok(attributes) } else { Err(Errno::ESTALE) }
+        if std::mem::replace(&mut node.dentry, dentry) == dentry { Ok(attributes) } else { Err(Errno::ESTALE) }
     }
 
-    async fn truncate(&self, call: &Call, handle: u64, is_root: bool) -> Result<()> {
+    async fn truncate(&self, call: &FuseCall, handle: u64, is_root: bool) -> Result<()> {
         let descriptor = self.descriptor(handle)?;
         let state = &mut *descriptor.file.state.write().await;
         if !is_root {
             self.drop_privileges(state).await?;
         }
-        self.change(call, &descriptor, state, Change::Truncate(0)).await
+        self.change(call, &descriptor, state, FileDataChange::Truncate(0)).await
     }
 
-    pub(crate) async fn create(&self, call: &Call, new: &NewEntry, flags: i32) -> Result<(Entry, Opened)> {
+    pub(crate) async fn create(
+        &self,
+        call: &FuseCall,
+        new: &NewInodeSpec,
+        flags: i32,
+    ) -> Result<(InodeReply, OpenReply)> {
         let writer = self.random_id();
-        let entry = match self.make(new, writer).await {
+        let entry = match self.create_entry(new, writer).await {
             // Another client created the file first. On `ESTALE` the kernel looks the name up again, and checks that
             // file's permissions.
             Err(errno) if errno == Errno::EEXIST && flags & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
@@ -64,11 +69,11 @@ impl Volume {
         };
         self.inodes().node(entry.ino)?.paged_version = entry.attributes.version;
         let opened = self.attach(call, entry.ino, entry.attributes, flags, writer).await?;
-        Ok((entry, self.deliver(opened, call.check()).await?))
+        Ok((entry, self.release_on_error(opened, call.check()).await?))
     }
 
     /// The kernel does not release a descriptor that it never received.
-    async fn deliver(&self, opened: Opened, outcome: Result<()>) -> Result<Opened> {
+    async fn release_on_error(&self, opened: OpenReply, outcome: Result<()>) -> Result<OpenReply> {
         if outcome.is_err() {
             self.release(opened.handle).await.ok();
         }
@@ -77,12 +82,12 @@ impl Volume {
 
     async fn attach(
         &self,
-        call: &Call,
+        call: &FuseCall,
         ino: u64,
-        attributes: Attributes,
+        attributes: InodeAttributes,
         open_flags: i32,
         writer: u64,
-    ) -> Result<Opened> {
+    ) -> Result<OpenReply> {
         let file = {
             let mut files = self.files.lock();
             if !attributes.linked && !files.contains_key(&ino) {
@@ -90,9 +95,9 @@ impl Volume {
             }
             let paged_version = self.inodes().node(ino)?.paged_version;
             let (file, descriptors) =
-                files.entry(ino).or_insert_with(|| (Arc::new(OpenFile::new(ino, attributes, paged_version)), 0));
+                files.entry(ino).or_insert_with(|| (Arc::new(OpenInode::new(ino, attributes, paged_version)), 0));
             *descriptors += 1;
-            self.notices.opened(ino);
+            self.invalidator.opened(ino);
             file.clone()
         };
         let state = &mut *file.state.write().await;
@@ -103,16 +108,16 @@ impl Volume {
         // The page cache would split an append at a page boundary, and store it at an offset that is only a guess.
         flags.set(FopenFlags::FOPEN_DIRECT_IO, open_flags & libc::O_APPEND != 0);
         let (handle, writer) = (self.new_handle(), writes(open_flags).then_some(writer));
-        let descriptor = Descriptor {
+        let descriptor = OpenDescriptor {
             file: file.clone(),
             opener: call.pid,
             is_direct: flags.contains(FopenFlags::FOPEN_DIRECT_IO),
             writer,
             failures: state.failures,
-            streak: Mutex::default(),
+            read_tracker: Mutex::default(),
         };
         self.descriptors.lock().insert(handle, Arc::new(descriptor));
-        Ok(Opened { handle, flags })
+        Ok(OpenReply { handle, flags })
     }
 
     pub(crate) async fn sync(&self, handle: u64) -> Result<()> {
@@ -150,7 +155,7 @@ impl Volume {
             return result;
         }
         files.remove(&state.ino);
-        self.notices.closed(state.ino);
+        self.invalidator.closed(state.ino);
         if let Ok(node) = self.inodes().node(state.ino) {
             node.paged_version = state.paged_version;
         }

@@ -4,47 +4,47 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use fuser::Errno;
-use ringmaster_protocol::api::Kind;
-use ringmaster_protocol::changes::{Change, ChangeType};
+use ringmaster_protocol::api::EntryKindName;
+use ringmaster_protocol::changes::{ChangeInfo, ChangeType};
 use tokio::time::sleep;
 
 use super::Volume;
 use crate::attributes::TTL;
-use crate::inodes::{Place, ROOT};
-use crate::notices::Cached;
+use crate::inodes::{DentryKey, ROOT};
+use crate::invalidation::KernelCacheItem;
 use crate::remote::by_id;
 
-const WAIT: Duration = Duration::from_secs(30);
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Batches events, and lets the responses to this mount's own changes arrive before their events are processed.
-const PAUSE: Duration = Duration::from_millis(50);
+const BATCH_DELAY: Duration = Duration::from_millis(50);
 
 impl Volume {
     pub(super) async fn follow_feed(&self) {
         let Ok(root) = self.file_id(ROOT).map(by_id) else { return };
         let mut cursor = None;
         loop {
-            let page = self.remote.directory.changes(&root, cursor.as_deref(), WAIT).await;
+            let page = self.remote.directory.changes(&root, cursor.as_deref(), POLL_TIMEOUT).await;
             if cursor.is_none() {
                 self.revalidate_open_files().await;
             }
             match page {
                 Ok(Some(page)) => {
                     if !page.more {
-                        sleep(PAUSE).await;
+                        sleep(BATCH_DELAY).await;
                     }
                     let outdated: HashSet<_> =
                         page.changes.iter().flat_map(|change| self.outdated_by(change)).collect();
-                    self.notices.invalidate(outdated).await.ok();
+                    self.invalidator.invalidate(outdated).await.ok();
                     cursor = Some(page.cursor);
                 }
                 Ok(None) => {
                     cursor = None;
-                    self.start_over().await;
+                    self.resync().await;
                 }
                 Err(error) => {
                     tracing::debug!(%error, "the change feed was interrupted");
                     if error.problem().is_some_and(|problem| problem.status < 429) && cursor.take().is_some() {
-                        self.start_over().await;
+                        self.resync().await;
                     }
                     sleep(TTL).await;
                 }
@@ -53,7 +53,7 @@ impl Volume {
     }
 
     /// The cursor is no longer valid, so the cluster may have been rolled back.
-    async fn start_over(&self) {
+    async fn resync(&self) {
         self.inodes().begin_epoch();
         for ino in self.open_inodes() {
             let Some(file) = self.open_file(ino) else { continue };
@@ -67,7 +67,7 @@ impl Volume {
                 state.publish();
             }
         }
-        self.notices.invalidate(self.open_inodes().into_iter().map(Cached::Pages)).await.ok();
+        self.invalidator.invalidate(self.open_inodes().into_iter().map(KernelCacheItem::Pages)).await.ok();
     }
 
     /// Covers a gap in the feed. Only the pages of open files do not expire by themselves.
@@ -79,7 +79,7 @@ impl Volume {
 
     /// Expires this process's cached attributes, and returns the items that the kernel must drop. Changes that are
     /// already known, such as this mount's own, drop nothing.
-    fn outdated_by(&self, change: &Change) -> Vec<Cached> {
+    fn outdated_by(&self, change: &ChangeInfo) -> Vec<KernelCacheItem> {
         let ino = self.inodes().find(change.file_id);
         let open_version = ino
             .and_then(|ino| self.open_file(ino))
@@ -91,11 +91,11 @@ impl Volume {
                 open_version.or_else(|| Some(inodes.last_known(change.file_id)?.version)) >= change.version.or(Some(0))
             }
             ChangeType::Moved => {
-                let place = change
+                let dentry = change
                     .parent_id
                     .and_then(|id| inodes.find(id))
-                    .map(|parent| Place::new(parent, &name(&change.path)));
-                ino.is_some_and(|ino| inodes.node(ino).is_ok_and(|node| Some(node.place) == place))
+                    .map(|parent| DentryKey::new(parent, &name(&change.path)));
+                ino.is_some_and(|ino| inodes.node(ino).is_ok_and(|node| Some(node.dentry) == dentry))
             }
             ChangeType::Deleted | ChangeType::Attributes | ChangeType::Grants => ino.is_none(),
         };
@@ -104,8 +104,13 @@ impl Volume {
         }
         inodes.expire(change.file_id);
         let version = change.version.filter(|_| open_version.is_some() && change.change == ChangeType::Updated);
-        let item =
-            |ino| version.map_or(Cached::Attributes(ino), |version| Cached::Version { ino, version, force: false });
+        let item = |ino| {
+            version.map_or(KernelCacheItem::Attributes(ino), |version| KernelCacheItem::Version {
+                ino,
+                version,
+                force: false,
+            })
+        };
         let mut outdated = Vec::from_iter(ino.map(item));
         if matches!(change.change, ChangeType::Created | ChangeType::Moved | ChangeType::Deleted) {
             for (id, path) in change
@@ -116,8 +121,12 @@ impl Volume {
             {
                 let Some(parent) = inodes.find(id) else { continue };
                 inodes.expire(id);
-                outdated.push(Cached::Attributes(parent));
-                outdated.push(Cached::Name { parent, name: name(path), is_directory: change.kind == Kind::Directory });
+                outdated.push(KernelCacheItem::Attributes(parent));
+                outdated.push(KernelCacheItem::Name {
+                    parent,
+                    name: name(path),
+                    is_directory: change.kind == EntryKindName::Directory,
+                });
             }
         }
         outdated

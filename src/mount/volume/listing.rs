@@ -3,54 +3,60 @@
 use std::time::Duration;
 
 use fuser::{Errno, FopenFlags};
-use ringmaster_protocol::fs::InodePage;
+use ringmaster_protocol::fs::InodeList;
 use tokio::time::Instant;
 
-use super::{Entry, Opened, Volume, gate_of};
+use super::{InodeReply, OpenReply, Volume, name_lock_index};
 use crate::Result;
-use crate::attributes::Attributes;
-use crate::inodes::Place;
+use crate::attributes::InodeAttributes;
+use crate::inodes::DentryKey;
 
 /// The size of `fuse_direntplus` without the name.
 const ENTRY_BYTES: usize = 152;
 /// The offsets 0 and 1 are `.` and `..`.
 const FIRST_CHILD: u64 = 2;
 
-pub(crate) struct Listed {
+pub(crate) struct ReaddirEntry {
     /// The offset of the following entry.
     pub next: u64,
     pub name: String,
-    pub entry: Entry,
+    pub entry: InodeReply,
 }
 
-pub(super) type Listing = Option<Page>;
+pub(super) type ReaddirState = Option<ReaddirPage>;
 
-pub(super) struct Page {
+pub(super) struct ReaddirPage {
     start: u64,
-    content: InodePage,
-    asked: Instant,
+    content: InodeList,
+    requested_at: Instant,
 }
 
-impl Page {
+impl ReaddirPage {
     const fn end(&self) -> u64 {
         self.start + self.content.inodes.len() as u64
     }
 }
 
 impl Volume {
-    pub(crate) fn open_listing(&self) -> Opened {
+    pub(crate) fn open_listing(&self) -> OpenReply {
         let handle = self.new_handle();
         self.listings.lock().entry(handle).or_default();
-        Opened { handle, flags: FopenFlags::empty() }
+        OpenReply { handle, flags: FopenFlags::empty() }
     }
 
     pub(crate) fn close_listing(&self, handle: u64) {
         self.listings.lock().remove(&handle);
     }
 
-    /// The entries from `offset` on that fit into `capacity` bytes. They come from one page, because the kernel asks again
-    /// for those that did not fit into the caller's buffer.
-    pub(crate) async fn list(&self, ino: u64, handle: u64, offset: u64, mut capacity: usize) -> Result<Vec<Listed>> {
+    /// The entries from `offset` on that fit into `capacity` bytes. They come from one page, because the kernel asks
+    /// again for those that did not fit into the caller's buffer.
+    pub(crate) async fn list(
+        &self,
+        ino: u64,
+        handle: u64,
+        offset: u64,
+        mut capacity: usize,
+    ) -> Result<Vec<ReaddirEntry>> {
         let listing = self.listings.lock().get(&handle).cloned().ok_or(Errno::EBADF)?;
         let (mut listing, file_id, first) = (listing.lock().await, self.file_id(ino)?, offset.max(FIRST_CHILD));
         let mut fits = |name: &str| {
@@ -60,11 +66,11 @@ impl Volume {
                 .is_some()
         };
         let mut entries = Vec::new();
-        for (next, name, target) in [(1, ".", ino), (2, "..", self.place(ino)?.parent)] {
+        for (next, name, target) in [(1, ".", ino), (2, "..", self.dentry(ino)?.parent)] {
             if offset < next && fits(name) {
                 // The kernel uses only the number and the type of these two.
-                let entry = Entry { ino: target, attributes: self.committed(ino).await?, ttl: Duration::ZERO };
-                entries.push(Listed { next, name: name.to_owned(), entry });
+                let entry = InodeReply { ino: target, attributes: self.committed(ino).await?, ttl: Duration::ZERO };
+                entries.push(ReaddirEntry { next, name: name.to_owned(), entry });
             }
         }
         let page = match &mut *listing {
@@ -78,19 +84,23 @@ impl Volume {
             if !fits(&inode.name) {
                 break;
             }
-            let mut entry = self.enter(ino, &inode.name, Attributes::new(inode, page.asked));
+            let mut entry = self.register_entry(ino, &inode.name, InodeAttributes::new(inode, page.requested_at));
             // Names that this mount has removed since the page was read must not return to the kernel's cache.
-            let gate = self.gates[gate_of(Place::new(ino, &inode.name))].try_read();
-            if !gate.is_ok_and(|changed| *changed < Some(page.asked)) {
+            let name_lock = self.name_locks[name_lock_index(DentryKey::new(ino, &inode.name))].try_read();
+            if !name_lock.is_ok_and(|changed| *changed < Some(page.requested_at)) {
                 entry.ttl = Duration::ZERO;
             }
-            entries.push(Listed { next, name: inode.name.clone(), entry });
+            entries.push(ReaddirEntry { next, name: inode.name.clone(), entry });
         }
         Ok(entries)
     }
 
-    async fn page(&self, file_id: u64, start: u64, after: Option<&str>) -> Result<Page> {
-        let asked = Instant::now();
-        Ok(Page { start, asked, content: self.remote.call(|it| async move { it.inodes(file_id, after).await }).await? })
+    async fn page(&self, file_id: u64, start: u64, after: Option<&str>) -> Result<ReaddirPage> {
+        let requested_at = Instant::now();
+        Ok(ReaddirPage {
+            start,
+            requested_at,
+            content: self.remote.call(|it| async move { it.inodes(file_id, after).await }).await?,
+        })
     }
 }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use fuser::Errno;
 use nix::libc;
-use ringmaster_protocol::fs::{Inode, LockType, RangeLock};
+use ringmaster_protocol::fs::{InodeInfo, LockType, RangeLockInfo};
 use tokio::time::{Instant, sleep};
 
 use super::Volume;
 use crate::Result;
-use crate::calls::Call;
-use crate::notices::Cached;
-use crate::open_file::{Descriptor, State};
+use crate::calls::FuseCall;
+use crate::invalidation::KernelCacheItem;
+use crate::open_file::{OpenDescriptor, OpenInodeState};
 use crate::remote::stale_if_missing;
 
 const MIN_POLL: Duration = Duration::from_millis(4);
@@ -26,17 +26,17 @@ pub(crate) fn range_lock(
     range: Option<RangeInclusive<u64>>,
     kind: i32,
     pid: u32,
-) -> RangeLock {
+) -> RangeLockInfo {
     let (start, last) = range.map_or((0, i64::MAX.cast_unsigned()), RangeInclusive::into_inner);
     let kind = match kind {
         libc::F_RDLCK => LockType::Shared,
         libc::F_WRLCK => LockType::Exclusive,
         _ => LockType::Unlock,
     };
-    RangeLock { file_id: 0, lease: 0, holder, flock, start, end: last.saturating_add(1), kind, pid }
+    RangeLockInfo { file_id: 0, lease: 0, holder, flock, start, end: last.saturating_add(1), kind, pid }
 }
 
-fn local_conflict(state: &State, lock: &RangeLock) -> Option<RangeLock> {
+fn local_conflict(state: &OpenInodeState, lock: &RangeLockInfo) -> Option<RangeLockInfo> {
     let mut others = state.holders.iter().filter(|((holder, flock), _)| *flock == lock.flock && *holder != lock.holder);
     others.find_map(|(_, held)| {
         let wanted = lock.start..lock.end;
@@ -45,23 +45,23 @@ fn local_conflict(state: &State, lock: &RangeLock) -> Option<RangeLock> {
             None if lock.kind == LockType::Exclusive => (held.all.overlapping(&wanted).next()?, LockType::Shared),
             None => return None,
         };
-        Some(RangeLock { start: range.start, end: range.end, kind, pid: held.pid, ..*lock })
+        Some(RangeLockInfo { start: range.start, end: range.end, kind, pid: held.pid, ..*lock })
     })
 }
 
 impl Volume {
-    pub(crate) async fn test_lock(&self, handle: u64, lock: RangeLock) -> Result<Option<RangeLock>> {
+    pub(crate) async fn test_lock(&self, handle: u64, lock: RangeLockInfo) -> Result<Option<RangeLockInfo>> {
         let descriptor = self.descriptor(handle)?;
         let state = descriptor.file.state.read().await;
         let local = local_conflict(&state, &lock);
         if local.is_some() || state.draft.is_some() {
             return Ok(local);
         }
-        let lock = &RangeLock { file_id: state.base.file_id, lease: self.lease.current().unwrap_or(0), ..lock };
+        let lock = &RangeLockInfo { file_id: state.base.file_id, lease: self.lease.current().unwrap_or(0), ..lock };
         self.remote.call(|it| async move { it.test_range_lock(lock).await }).await.map_err(stale_if_missing)
     }
 
-    pub(crate) async fn set_lock(&self, call: &Call, handle: u64, lock: RangeLock, wait: bool) -> Result<()> {
+    pub(crate) async fn set_lock(&self, call: &FuseCall, handle: u64, lock: RangeLockInfo, wait: bool) -> Result<()> {
         let descriptor = self.descriptor(handle)?;
         if lock.kind == LockType::Unlock {
             return self.unlock(&mut *descriptor.file.state.write().await, lock).await;
@@ -88,18 +88,21 @@ impl Volume {
                 }
             }
         }
-        self.notices.revoke_all().await;
+        self.invalidator.revoke_all().await;
         self.drop_outdated_pages(&descriptor).await;
         Ok(())
     }
 
     /// Drops the kernel's outdated pages. They are marked current only afterwards, so a concurrent `open` also waits.
-    pub(super) async fn drop_outdated_pages(&self, descriptor: &Descriptor) {
+    pub(super) async fn drop_outdated_pages(&self, descriptor: &OpenDescriptor) {
         let state = descriptor.file.state.read().await;
-        let State { ino, base, paged_version, failures, .. } = *state;
+        let OpenInodeState { ino, base, paged_version, failures, .. } = *state;
         drop(state);
         if paged_version != base.version {
-            self.notices.invalidate([Cached::Version { ino, version: base.version, force: true }]).await.ok();
+            self.invalidator
+                .invalidate([KernelCacheItem::Version { ino, version: base.version, force: true }])
+                .await
+                .ok();
             let mut state = descriptor.file.state.write().await;
             if state.failures == failures {
                 state.paged_version = base.version;
@@ -107,7 +110,13 @@ impl Volume {
         }
     }
 
-    async fn try_lock(&self, call: &Call, descriptor: &Descriptor, handle: u64, mut lock: RangeLock) -> Result<bool> {
+    async fn try_lock(
+        &self,
+        call: &FuseCall,
+        descriptor: &OpenDescriptor,
+        handle: u64,
+        mut lock: RangeLockInfo,
+    ) -> Result<bool> {
         let state = &mut *descriptor.file.state.write().await;
         let (owner, range) = ((lock.holder, lock.flock), lock.start..lock.end);
         call.check()?;
@@ -130,7 +139,7 @@ impl Volume {
                 _ => return Ok(false),
             };
             self.inodes().expire_all();
-            self.adopt(state, self.changed(&inode));
+            self.adopt(state, self.cache_response(&inode));
             is_replaced = inode.origin != state.base.origin;
         }
         let held = state.holders.entry(owner).or_default();
@@ -152,7 +161,7 @@ impl Volume {
     }
 
     /// Replaces a lease that has ended unnoticed, unless this file was locked under it.
-    async fn acquire(&self, state: &mut State, lock: &mut RangeLock) -> Result<Option<Inode>> {
+    async fn acquire(&self, state: &mut OpenInodeState, lock: &mut RangeLockInfo) -> Result<Option<InodeInfo>> {
         for _ in 0..2 {
             lock.lease = self.lease.open(&self.remote).await?;
             self.fence(state)?;
@@ -164,7 +173,7 @@ impl Volume {
         Err(Errno::ENOLCK)
     }
 
-    async fn send_lock(&self, lock: &RangeLock) -> Result<Option<Inode>> {
+    async fn send_lock(&self, lock: &RangeLockInfo) -> Result<Option<InodeInfo>> {
         let sent = self.remote.call(|it| async move { it.set_range_lock(lock).await }).await;
         // The cluster may now hold a lock that the local mirror lacks. Abandon the lease, or that lock would be renewed
         // forever.
@@ -176,12 +185,12 @@ impl Volume {
         sent
     }
 
-    pub(super) async fn unlock_all(&self, state: &mut State, owner: (u64, bool)) -> Result<()> {
+    pub(super) async fn unlock_all(&self, state: &mut OpenInodeState, owner: (u64, bool)) -> Result<()> {
         self.unlock(state, range_lock(owner, None, libc::F_UNLCK, 0)).await
     }
 
     /// Commits first, and releases the lock even if that fails.
-    async fn unlock(&self, state: &mut State, lock: RangeLock) -> Result<()> {
+    async fn unlock(&self, state: &mut OpenInodeState, lock: RangeLockInfo) -> Result<()> {
         let (owner, range) = ((lock.holder, lock.flock), lock.start..lock.end);
         if state.holders.get(&owner).is_none_or(|held| held.all.overlapping(&range).next().is_none()) {
             return Ok(());
@@ -190,7 +199,7 @@ impl Volume {
         if let Some(held) = state.holders.get(&owner)
             && Some(held.lease) == self.lease.current()
         {
-            self.send_lock(&RangeLock { file_id: held.file_id, lease: held.lease, ..lock }).await.ok();
+            self.send_lock(&RangeLockInfo { file_id: held.file_id, lease: held.lease, ..lock }).await.ok();
         }
         self.fence(state).ok();
         if let Some(held) = state.holders.get_mut(&owner) {

@@ -21,81 +21,81 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::RwLock;
 use tokio::time::Instant;
 
-pub(crate) use self::listing::Listed;
+pub(crate) use self::listing::ReaddirEntry;
 pub(crate) use self::locks::range_lock;
-pub(crate) use self::metadata::Space;
-pub(crate) use self::names::NewEntry;
+pub(crate) use self::metadata::StatfsUsage;
+pub(crate) use self::names::NewInodeSpec;
 pub(crate) use self::xattrs::property_name;
 use crate::Result;
-use crate::attributes::Attributes;
-use crate::blocks::Blocks;
-use crate::cache::Cache;
-use crate::calls::Progress;
-use crate::inodes::{Inodes, Place};
-use crate::lease::Lease;
-use crate::notices::Notices;
-use crate::open_file::{Descriptor, OpenFile};
-use crate::remote::Remote;
-use crate::uploader::Uploader;
+use crate::attributes::InodeAttributes;
+use crate::blocks::BlockReader;
+use crate::cache::MountCache;
+use crate::calls::UploadActivity;
+use crate::inodes::{DentryKey, InodeTable};
+use crate::invalidation::KernelCacheInvalidator;
+use crate::lease::MountLease;
+use crate::open_file::{OpenDescriptor, OpenInode};
+use crate::remote::RetryingClient;
+use crate::uploader::PatchUploader;
 
 /// Enough locks that unrelated names rarely share one.
-const GATES: usize = 1024;
+const NAME_LOCKS: usize = 1024;
 
 /// An inode for the kernel, which may cache it for `ttl`.
-pub(crate) struct Entry {
+pub(crate) struct InodeReply {
     ino: u64,
-    attributes: Attributes,
+    attributes: InodeAttributes,
     pub ttl: Duration,
 }
 
-impl Entry {
+impl InodeReply {
     pub(crate) fn attr(&self) -> FileAttr {
         self.attributes.for_kernel(self.ino)
     }
 }
 
-pub(crate) struct Opened {
+pub(crate) struct OpenReply {
     pub handle: u64,
     pub flags: FopenFlags,
 }
 
 pub(crate) struct Volume {
-    pub notices: Notices,
-    pub progress: Arc<Progress>,
-    remote: Arc<Remote>,
-    cache: Arc<Cache>,
-    blocks: Arc<Blocks>,
-    lease: Lease,
-    inodes: Mutex<Inodes>,
+    pub invalidator: KernelCacheInvalidator,
+    pub progress: Arc<UploadActivity>,
+    remote: Arc<RetryingClient>,
+    cache: Arc<MountCache>,
+    blocks: Arc<BlockReader>,
+    lease: MountLease,
+    inodes: Mutex<InodeTable>,
     /// By inode number, with the number of descriptors.
-    files: Mutex<HashMap<u64, (Arc<OpenFile>, usize)>>,
-    descriptors: Mutex<HashMap<u64, Arc<Descriptor>>>,
-    listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<listing::Listing>>>>,
+    files: Mutex<HashMap<u64, (Arc<OpenInode>, usize)>>,
+    descriptors: Mutex<HashMap<u64, Arc<OpenDescriptor>>>,
+    listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<listing::ReaddirState>>>>,
     /// Striped locks, indexed by the hash of a name. They keep a file from being opened while it is unlinked or
     /// replaced, so an open file always gets its draft. Each holds the time of the last unlink or rename that took it.
-    gates: Vec<RwLock<Option<Instant>>>,
-    uploader: Uploader,
+    name_locks: Vec<RwLock<Option<Instant>>>,
+    uploader: PatchUploader,
     last_handle: AtomicU64,
     failed_commits: AtomicU64,
     is_stopping: AtomicBool,
 }
 
 impl Volume {
-    pub(crate) fn new(remote: Remote, cache: Cache, root: &Attributes) -> Self {
-        let (remote, cache, progress) = (Arc::new(remote), Arc::new(cache), Arc::<Progress>::default());
+    pub(crate) fn new(remote: RetryingClient, cache: MountCache, root: &InodeAttributes) -> Self {
+        let (remote, cache, progress) = (Arc::new(remote), Arc::new(cache), Arc::<UploadActivity>::default());
         Self {
-            notices: Notices::default(),
-            uploader: Uploader::new(remote.clone(), progress.clone()),
+            invalidator: KernelCacheInvalidator::default(),
+            uploader: PatchUploader::new(remote.clone(), progress.clone()),
             progress,
-            blocks: Blocks::new(remote.clone(), cache.clone()),
+            blocks: BlockReader::new(remote.clone(), cache.clone()),
             remote,
             cache,
-            lease: Lease::default(),
-            inodes: Mutex::new(Inodes::new(root)),
+            lease: MountLease::default(),
+            inodes: Mutex::new(InodeTable::new(root)),
             files: Mutex::default(),
             descriptors: Mutex::default(),
             listings: Mutex::default(),
-            gates: (0..GATES).map(|_| RwLock::default()).collect(),
+            name_locks: (0..NAME_LOCKS).map(|_| RwLock::default()).collect(),
             last_handle: AtomicU64::new(0),
             failed_commits: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),
@@ -111,7 +111,7 @@ impl Volume {
         self.inodes().forget(ino, lookups);
     }
 
-    fn inodes(&self) -> MutexGuard<'_, Inodes> {
+    fn inodes(&self) -> MutexGuard<'_, InodeTable> {
         self.inodes.lock()
     }
 
@@ -119,11 +119,11 @@ impl Volume {
         Ok(self.inodes().identity(ino)?.0)
     }
 
-    fn place(&self, ino: u64) -> Result<Place> {
-        Ok(self.inodes().node(ino)?.place)
+    fn dentry(&self, ino: u64) -> Result<DentryKey> {
+        Ok(self.inodes().node(ino)?.dentry)
     }
 
-    fn open_file(&self, ino: u64) -> Option<Arc<OpenFile>> {
+    fn open_file(&self, ino: u64) -> Option<Arc<OpenInode>> {
         self.files.lock().get(&ino).map(|(file, _)| file.clone())
     }
 
@@ -131,7 +131,7 @@ impl Volume {
         self.files.lock().keys().copied().collect()
     }
 
-    fn descriptor(&self, handle: u64) -> Result<Arc<Descriptor>> {
+    fn descriptor(&self, handle: u64) -> Result<Arc<OpenDescriptor>> {
         self.descriptors.lock().get(&handle).cloned().ok_or(Errno::EBADF)
     }
 
@@ -145,6 +145,6 @@ impl Volume {
     }
 }
 
-const fn gate_of(place: Place) -> usize {
-    place.hash as usize % GATES
+const fn name_lock_index(dentry: DentryKey) -> usize {
+    dentry.hash as usize % NAME_LOCKS
 }

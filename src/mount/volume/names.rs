@@ -5,24 +5,26 @@ use std::sync::Arc;
 
 use fuser::{Errno, Owner};
 use futures_util::future::OptionFuture;
-use ringmaster_protocol::fs::{Changed, Child, Create, InodeKind, PosixChange, Rename, Unlink};
+use ringmaster_protocol::fs::{
+    ChildSelector, CreateInodeRequest, InodeChangeResponse, InodeKindName, PosixUpdate, RenameRequest, UnlinkRequest,
+};
 use ringmaster_types::path::{MAX_COMPONENT_BYTES, is_component};
 use tokio::sync::RwLockWriteGuard;
 use tokio::time::Instant;
 
-use super::{Entry, Volume, gate_of};
+use super::{InodeReply, Volume, name_lock_index};
 use crate::Result;
-use crate::attributes::{Attributes, SET_GID};
-use crate::dirty::Dirty;
-use crate::inodes::Place;
-use crate::notices::Cached;
-use crate::open_file::OpenFile;
+use crate::attributes::{InodeAttributes, SET_GID};
+use crate::dirty::DirtyData;
+use crate::inodes::DentryKey;
+use crate::invalidation::KernelCacheItem;
+use crate::open_file::OpenInode;
 use crate::remote::{by_id, stale_if_missing};
 
-pub(crate) struct NewEntry {
+pub(crate) struct NewInodeSpec {
     pub parent: u64,
     pub name: OsString,
-    pub kind: InodeKind,
+    pub kind: InodeKindName,
     /// The kernel has applied the umask.
     pub mode: u32,
     pub owner: Owner,
@@ -30,14 +32,14 @@ pub(crate) struct NewEntry {
     pub target: Option<String>,
 }
 
-impl NewEntry {
-    pub(crate) fn new(parent: u64, name: &OsStr, kind: InodeKind, mode: u32, owner: Owner) -> Self {
+impl NewInodeSpec {
+    pub(crate) fn new(parent: u64, name: &OsStr, kind: InodeKindName, mode: u32, owner: Owner) -> Self {
         Self { parent, name: name.to_owned(), kind, mode: mode & 0o7777, owner, rdev: 0, target: None }
     }
 }
 
 impl Volume {
-    fn child(&self, parent: u64, name: &OsStr) -> Result<Child> {
+    fn child(&self, parent: u64, name: &OsStr) -> Result<ChildSelector> {
         if name.len() > MAX_COMPONENT_BYTES {
             return Err(Errno::ENAMETOOLONG);
         }
@@ -45,51 +47,52 @@ impl Volume {
         if !is_component(name) {
             return Err(Errno::EINVAL);
         }
-        Ok(Child { parent: self.file_id(parent)?, name: name.to_owned() })
+        Ok(ChildSelector { parent: self.file_id(parent)?, name: name.to_owned() })
     }
 
-    async fn find(&self, child: &Child) -> Result<Attributes> {
-        let asked = Instant::now();
-        Ok(Attributes::new(&self.remote.call(|it| async move { it.lookup(child).await }).await?, asked))
+    async fn find(&self, child: &ChildSelector) -> Result<InodeAttributes> {
+        let requested_at = Instant::now();
+        Ok(InodeAttributes::new(&self.remote.call(|it| async move { it.lookup(child).await }).await?, requested_at))
     }
 
     /// Missing names are never cached, so that a file can be opened as soon as another client has created it.
-    pub(crate) async fn lookup(&self, parent: u64, name: &OsStr) -> Result<Entry> {
+    pub(crate) async fn lookup(&self, parent: u64, name: &OsStr) -> Result<InodeReply> {
         let child = self.child(parent, name)?;
         // A response that a local rename overtakes would bring the old name back.
-        let _gate = self.gates[gate_of(Place::new(parent, &child.name))].read().await;
-        Ok(self.enter(parent, &child.name, self.find(&child).await?))
+        let _name_lock = self.name_locks[name_lock_index(DentryKey::new(parent, &child.name))].read().await;
+        Ok(self.register_entry(parent, &child.name, self.find(&child).await?))
     }
 
-    pub(crate) async fn make(&self, new: &NewEntry, writer: u64) -> Result<Entry> {
+    pub(crate) async fn create_entry(&self, new: &NewInodeSpec, writer: u64) -> Result<InodeReply> {
         let (at, parent) = (self.child(new.parent, &new.name)?, self.committed(new.parent).await?);
         let (inherited, now) = (parent.mode() & SET_GID, Some(self.now_ns()));
-        let set = PosixChange {
-            mode: Some(if new.kind == InodeKind::Directory { new.mode | inherited } else { new.mode }),
+        let set = PosixUpdate {
+            mode: Some(if new.kind == InodeKindName::Directory { new.mode | inherited } else { new.mode }),
             uid: Some(new.owner.uid),
             gid: Some(if inherited == 0 { new.owner.gid } else { parent.gid() }),
             atime_ns: now,
             mtime_ns: now,
             ctime_ns: now,
         };
-        let create = &Create { at, kind: new.kind, set, rdev: new.rdev, target: new.target.clone(), writer };
+        let create =
+            &CreateInodeRequest { at, kind: new.kind, set, rdev: new.rdev, target: new.target.clone(), writer };
         let changed =
             self.remote.call(|it| async move { it.create_inode(create).await }).await.map_err(stale_if_missing)?;
-        Ok(self.enter(new.parent, &create.at.name, self.names_changed(&changed)))
+        Ok(self.register_entry(new.parent, &create.at.name, self.names_changed(&changed)))
     }
 
-    fn names_changed(&self, changed: &Changed) -> Attributes {
+    fn names_changed(&self, changed: &InodeChangeResponse) -> InodeAttributes {
         for parent in &changed.parents {
-            self.changed(parent);
+            self.cache_response(parent);
         }
-        self.changed(&changed.inode)
+        self.cache_response(&changed.inode)
     }
 
     pub(crate) async fn unlink(&self, parent: u64, name: &OsStr, directory: bool) -> Result<()> {
-        let unlink = &Unlink { at: self.child(parent, name)?, directory, time_ns: Some(self.now_ns()) };
-        let place = Place::new(parent, &unlink.at.name);
-        let _gate = self.close_gate(gate_of(place)).await;
-        let victim = self.open_at(place, &unlink.at).await?;
+        let unlink = &UnlinkRequest { at: self.child(parent, name)?, directory, time_ns: Some(self.now_ns()) };
+        let dentry = DentryKey::new(parent, &unlink.at.name);
+        let _name_lock = self.lock_name(name_lock_index(dentry)).await;
+        let victim = self.open_file_at(dentry, &unlink.at).await?;
         let changed = self.displace(victim, self.remote.call(|it| async move { it.unlink(unlink).await })).await?;
         let last = self.names_changed(&changed);
         self.inodes().remove(last);
@@ -97,21 +100,22 @@ impl Volume {
     }
 
     pub(crate) async fn rename(&self, from: (u64, &OsStr), to: (u64, &OsStr), no_replace: bool) -> Result<()> {
-        let rename = &Rename {
+        let rename = &RenameRequest {
             from: self.child(from.0, from.1)?,
             to: self.child(to.0, to.1)?,
             no_replace,
             time_ns: Some(self.now_ns()),
         };
-        let (old, new) = (Place::new(from.0, &rename.from.name), Place::new(to.0, &rename.to.name));
-        let (low, high) = (gate_of(old).min(gate_of(new)), gate_of(old).max(gate_of(new)));
-        let _gates =
-            (self.close_gate(low).await, OptionFuture::from((low != high).then(|| self.close_gate(high))).await);
+        let (old, new) = (DentryKey::new(from.0, &rename.from.name), DentryKey::new(to.0, &rename.to.name));
+        let (low, high) =
+            (name_lock_index(old).min(name_lock_index(new)), name_lock_index(old).max(name_lock_index(new)));
+        let _name_locks =
+            (self.lock_name(low).await, OptionFuture::from((low != high).then(|| self.lock_name(high))).await);
 
         let source = self.find(&rename.from).await?;
-        let file = self.open_as(&source);
+        let file = self.open_file_for(&source);
         let victim = self
-            .open_at(new, &rename.to)
+            .open_file_at(new, &rename.to)
             .await?
             .filter(|victim| !file.as_ref().is_some_and(|file| Arc::ptr_eq(file, victim)));
         let mut state = OptionFuture::from(file.as_ref().map(|file| file.state.write())).await;
@@ -129,9 +133,9 @@ impl Volume {
             && moved.file_id != source.file_id
         {
             (state.base, state.paged_version) = (moved, 0);
-            self.notices.invalidate([Cached::Pages(state.ino)]);
+            self.invalidator.invalidate([KernelCacheItem::Pages(state.ino)]);
         }
-        self.notices.grant(Cached::Name {
+        self.invalidator.grant(KernelCacheItem::Name {
             parent: to.0,
             name: rename.to.name.clone(),
             is_directory: moved.is_directory(),
@@ -139,41 +143,41 @@ impl Volume {
         Ok(())
     }
 
-    async fn close_gate(&self, index: usize) -> RwLockWriteGuard<'_, Option<Instant>> {
-        let mut gate = self.gates[index].write().await;
-        *gate = Some(Instant::now());
-        gate
+    async fn lock_name(&self, index: usize) -> RwLockWriteGuard<'_, Option<Instant>> {
+        let mut guard = self.name_locks[index].write().await;
+        *guard = Some(Instant::now());
+        guard
     }
 
-    fn inode_of(&self, attributes: &Attributes) -> Option<u64> {
+    fn inode_of(&self, attributes: &InodeAttributes) -> Option<u64> {
         let inodes = self.inodes();
         inodes
             .find(attributes.file_id)
             .filter(|ino| inodes.identity(*ino) == Ok((attributes.file_id, attributes.origin)))
     }
 
-    fn open_as(&self, attributes: &Attributes) -> Option<Arc<OpenFile>> {
+    fn open_file_for(&self, attributes: &InodeAttributes) -> Option<Arc<OpenInode>> {
         self.open_file(self.inode_of(attributes)?)
     }
 
     /// Returns the open file that has this name. The cluster is queried only if an open file had the name at the
     /// kernel's last lookup.
-    async fn open_at(&self, place: Place, child: &Child) -> Result<Option<Arc<OpenFile>>> {
-        if !self.open_inodes().into_iter().any(|ino| self.place(ino) == Ok(place)) {
+    async fn open_file_at(&self, dentry: DentryKey, child: &ChildSelector) -> Result<Option<Arc<OpenInode>>> {
+        if !self.open_inodes().into_iter().any(|ino| self.dentry(ino) == Ok(dentry)) {
             return Ok(None);
         }
         match self.find(child).await {
             Err(errno) if errno == Errno::ENOENT => Ok(None),
-            found => Ok(self.open_as(&found?)),
+            found => Ok(self.open_file_for(&found?)),
         }
     }
 
     /// Sends a request that unlinks or replaces `victim`. The open file then continues as a draft.
     async fn displace(
         &self,
-        victim: Option<Arc<OpenFile>>,
-        request: impl Future<Output = Result<Changed>>,
-    ) -> Result<Changed> {
+        victim: Option<Arc<OpenInode>>,
+        request: impl Future<Output = Result<InodeChangeResponse>>,
+    ) -> Result<InodeChangeResponse> {
         let Some(file) = victim else { return request.await };
         let mut state = file.state.write().await;
         if self.open_file(state.ino).is_none() {
@@ -185,7 +189,8 @@ impl Volume {
             draft => draft?,
         };
         let changed = request.await.inspect_err(|_| self.discard_draft(draft.id))?;
-        // Another client may have moved the victim since it was looked up. It then still has a name, and needs its commits.
+        // Another client may have moved the victim since it was looked up. It then still has a name, and needs its
+        // commits.
         if changed.inode.file_id != file_id
             && self.remote.call(|it| async move { it.inode(&by_id(file_id)).await }).await.err() != Some(Errno::ENOENT)
         {
@@ -193,7 +198,7 @@ impl Volume {
             return Ok(changed);
         }
         state.draft = Some(draft.id);
-        drop(state.dirty.as_mut().and_then(Dirty::take_early));
+        drop(state.dirty.as_mut().and_then(DirtyData::take_early));
         (state.base.size, state.base.linked, state.base.posix.ctime_ns) = (draft.size, false, self.now_ns());
         state.publish();
         self.inodes().remove(state.base);

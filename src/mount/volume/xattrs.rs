@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use fuser::Errno;
 use nix::libc;
-use ringmaster_protocol::properties::{Property, SetProperties};
+use ringmaster_protocol::properties::{PropertyInfo, SetPropertiesRequest};
 
 use super::Volume;
 use crate::Result;
@@ -24,7 +24,7 @@ pub(crate) fn property_name(name: &OsStr) -> Result<String> {
 }
 
 impl Volume {
-    async fn properties(&self, ino: u64) -> Result<Vec<Property>> {
+    async fn properties(&self, ino: u64) -> Result<Vec<PropertyInfo>> {
         let attributes = self.committed(ino).await?;
         if !attributes.has_properties || !attributes.linked {
             return Ok(Vec::new());
@@ -55,9 +55,9 @@ impl Volume {
                 _ => {}
             }
         }
-        let mut change = SetProperties { file: by_id(self.file_id(ino)?), ..SetProperties::default() };
+        let mut change = SetPropertiesRequest { file: by_id(self.file_id(ino)?), ..SetPropertiesRequest::default() };
         match value {
-            Some(value) => change.set.push(Property { name, value: BASE64_STANDARD.encode(value) }),
+            Some(value) => change.set.push(PropertyInfo { name, value: BASE64_STANDARD.encode(value) }),
             None => change.remove.push(name),
         }
         let change = &change;

@@ -1,7 +1,7 @@
 //! MD5 (RFC 1321), for S3's entity tags.
 //!
-//! Every step of MD5 waits for the one before, so most of the processor is idle. This implementation exists so that other hashes
-//! can run in those gaps: see [`update_together`](super::update_together).
+//! Every step of MD5 waits for the one before, so most of the processor is idle. This implementation exists so that
+//! other hashes can run in those gaps: see [`update_together`](super::update_together).
 
 use std::hint::black_box;
 
@@ -97,11 +97,11 @@ impl Md5Hasher {
     /// Also passes every byte, in order, to `first` and to `second`, each after half of the work on a block.
     #[inline(always)]
     pub(super) fn update_with(&mut self, bytes: &[u8], mut first: impl FnMut(&[u8]), mut second: impl FnMut(&[u8])) {
-        let held = self.held();
+        let buffered = self.buffered();
         self.length = self.length.wrapping_add(bytes.len() as u64);
-        let (head, rest) = bytes.split_at(bytes.len().min((BLOCK - held) % BLOCK));
-        self.partial[held..held + head.len()].copy_from_slice(head);
-        if held + head.len() == BLOCK {
+        let (head, rest) = bytes.split_at(bytes.len().min((BLOCK - buffered) % BLOCK));
+        self.partial[buffered..buffered + head.len()].copy_from_slice(head);
+        if buffered + head.len() == BLOCK {
             self.state = compress(self.state, &self.partial, || {});
         }
         first(head);
@@ -121,13 +121,13 @@ impl Md5Hasher {
     pub fn finish(mut self) -> [u8; 16] {
         let bits = self.length.wrapping_mul(8).to_le_bytes();
         self.update(&[0x80]);
-        let zeros = (2 * BLOCK - bits.len() - self.held()) % BLOCK;
+        let zeros = (2 * BLOCK - bits.len() - self.buffered()) % BLOCK;
         self.update(&[0; BLOCK][..zeros]);
         self.update(&bits);
         std::array::from_fn(|at| self.state[at / 4].to_le_bytes()[at % 4])
     }
 
-    const fn held(&self) -> usize {
+    const fn buffered(&self) -> usize {
         (self.length % BLOCK as u64) as usize
     }
 }

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use tokio::task::{AbortHandle, Id};
 
-use self::fs::Disk;
-use self::network::Network;
+use self::fs::HostDisk;
+use self::network::HostNetwork;
 use ringmaster_types::simulation::IS_POSSIBLE;
 
 /// Time and randomness.
@@ -29,7 +29,7 @@ pub trait Clock: Send + Sync + 'static {
 }
 
 /// One simulated process, from its start to its end.
-pub trait Host: Send + Sync + 'static {
+pub trait SimulatedHost: Send + Sync + 'static {
     /// Makes a task end with this process.
     fn adopt(&self, task: AbortHandle);
 
@@ -41,33 +41,33 @@ pub trait Host: Send + Sync + 'static {
 
     fn clock(&self) -> Arc<dyn Clock>;
 
-    fn disk(&self) -> &dyn Disk;
+    fn disk(&self) -> &dyn HostDisk;
 
-    fn network(&self) -> &dyn Network;
+    fn network(&self) -> &dyn HostNetwork;
 
     /// Changes whenever the machine loses power.
     fn boot_id(&self) -> String;
 
     /// The part of this process that serves the data directory `disk`. See [`task::isolated`].
-    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn Host>;
+    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn SimulatedHost>;
 
     /// Ends the tasks of this process, or of this part of it, at once.
     fn exit(&self);
 }
 
 thread_local! {
-    static CURRENT: RefCell<Option<Arc<dyn Host>>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<Arc<dyn SimulatedHost>>> = const { RefCell::new(None) };
     /// The task that finished last. If nobody awaits it, tokio drops its result after the last poll.
-    static FINISHED: RefCell<Option<(Id, Arc<dyn Host>)>> = const { RefCell::new(None) };
+    static FINISHED: RefCell<Option<(Id, Arc<dyn SimulatedHost>)>> = const { RefCell::new(None) };
 }
 
 /// The simulated process that is running on this thread.
 #[inline]
-pub fn current() -> Option<Arc<dyn Host>> {
+pub fn current() -> Option<Arc<dyn SimulatedHost>> {
     if IS_POSSIBLE { look_up() } else { None }
 }
 
-fn look_up() -> Option<Arc<dyn Host>> {
+fn look_up() -> Option<Arc<dyn SimulatedHost>> {
     CURRENT.try_with(|current| current.borrow().clone()).ok()?.or_else(|| {
         let (task, host) = FINISHED.try_with(|finished| finished.borrow().clone()).ok()??;
         (Some(task) == tokio::task::try_id()).then_some(host)
@@ -75,7 +75,7 @@ fn look_up() -> Option<Arc<dyn Host>> {
 }
 
 /// Keeps the calling task in its process while its result is dropped.
-fn finish_task(host: &Arc<dyn Host>) {
+fn finish_task(host: &Arc<dyn SimulatedHost>) {
     FINISHED.set(Some((tokio::task::id(), Arc::clone(host))));
 }
 
@@ -86,14 +86,14 @@ pub fn is_simulated() -> bool {
 }
 
 /// Runs `work` as part of a simulated process.
-pub fn within<T>(host: &Arc<dyn Host>, work: impl FnOnce() -> T) -> T {
-    struct Restore(Option<Arc<dyn Host>>);
-    impl Drop for Restore {
+pub fn within<T>(host: &Arc<dyn SimulatedHost>, work: impl FnOnce() -> T) -> T {
+    struct CurrentHostGuard(Option<Arc<dyn SimulatedHost>>);
+    impl Drop for CurrentHostGuard {
         fn drop(&mut self) {
             CURRENT.set(self.0.take());
         }
     }
-    let _restore = Restore(CURRENT.replace(Some(Arc::clone(host))));
+    let _restore = CurrentHostGuard(CURRENT.replace(Some(Arc::clone(host))));
     work()
 }
 

@@ -14,27 +14,28 @@ use tokio::sync::{mpsc, oneshot};
 use super::task::BoxedTask;
 
 /// A streamed body. An error means that the connection broke.
-pub type Body = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
+pub type HostNetworkBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 
 /// A request that has arrived at a port.
 #[derive(Debug)]
-pub struct Incoming {
+pub struct SimulatedRequest {
     /// The URI has only a path and a query. Extensions are passed through, in place of the identity that TLS would
     /// prove.
-    pub request: Request<Body>,
+    pub request: Request<HostNetworkBody>,
     pub from: SocketAddr,
     /// Dropping it breaks the connection. It is closed when the server learns that the caller has given up.
-    pub respond: oneshot::Sender<Response<Body>>,
+    pub respond: oneshot::Sender<Response<HostNetworkBody>>,
 }
 
 /// The network as one simulated process sees it.
-pub trait Network: Send + Sync {
+pub trait HostNetwork: Send + Sync {
     /// Sends a request to the host and port in its URI. If a message is lost, the result never arrives.
     ///
     /// # Errors
-    /// `ConnectionRefused` or `HostUnreachable` if the request was certainly not delivered; any other kind if it may have been.
-    fn send(&self, request: Request<Body>) -> BoxedTask<io::Result<Response<Body>>>;
+    /// `ConnectionRefused` or `HostUnreachable` if the request was certainly not delivered; any other kind if it may
+    /// have been.
+    fn send(&self, request: Request<HostNetworkBody>) -> BoxedTask<io::Result<Response<HostNetworkBody>>>;
 
     /// Receives the requests to a port of this machine, until the receiver is dropped or the process ends.
-    fn listen(&self, port: u16) -> mpsc::UnboundedReceiver<Incoming>;
+    fn listen(&self, port: u16) -> mpsc::UnboundedReceiver<SimulatedRequest>;
 }

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 pub use self::blocking::{BlockingTask, spawn_blocking, spawn_blocking_on};
 pub use self::isolation::isolated;
-use crate::host::{self, Host};
+use crate::host::{self, SimulatedHost};
 use ringmaster_types::simulation::IS_POSSIBLE;
 
 /// Like [`tokio::spawn`]. The task is boxed, because tokio compiles its task machinery once for each type of task.
@@ -30,21 +30,21 @@ fn spawn_boxed<T: Send + 'static>(task: BoxedTask<T>) -> JoinHandle<T> {
 }
 
 /// Starts a task in a simulated process.
-pub fn spawn_in<T: Send + 'static>(host: Arc<dyn Host>, task: BoxedTask<T>) -> JoinHandle<T> {
-    let handle = tokio::spawn(Hosted { host: Arc::clone(&host), task: Some(task) });
+pub fn spawn_in<T: Send + 'static>(host: Arc<dyn SimulatedHost>, task: BoxedTask<T>) -> JoinHandle<T> {
+    let handle = tokio::spawn(HostedTask { host: Arc::clone(&host), task: Some(task) });
     host.adopt(handle.abort_handle());
     handle
 }
 
 pub type BoxedTask<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-struct Hosted<T> {
-    host: Arc<dyn Host>,
+struct HostedTask<T> {
+    host: Arc<dyn SimulatedHost>,
     /// Taken when this is dropped, because destructors must also run within the process.
     task: Option<BoxedTask<T>>,
 }
 
-impl<T> Future for Hosted<T> {
+impl<T> Future for HostedTask<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
@@ -57,7 +57,7 @@ impl<T> Future for Hosted<T> {
     }
 }
 
-impl<T> Drop for Hosted<T> {
+impl<T> Drop for HostedTask<T> {
     fn drop(&mut self) {
         let task = self.task.take();
         host::within(&self.host, || drop(task));

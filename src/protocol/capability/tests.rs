@@ -7,20 +7,21 @@ fn key() -> SigningKey {
 }
 
 /// The expiry time of the capabilities in these tests.
-const END: u64 = 1_000_000;
+const EXPIRES_AT: u64 = 1_000_000;
 
-fn other() -> Bearer {
-    at(END - 1)
+fn other() -> CapabilityBearer {
+    at(EXPIRES_AT - 1)
 }
 
-fn at(now_ms: u64) -> Bearer {
-    Bearer::Other { signer: key().public(), now_ms }
+fn at(now_ms: u64) -> CapabilityBearer {
+    CapabilityBearer::Other { signer: key().public(), now_ms }
 }
 
 fn any_capability() -> impl Strategy<Value = Capability> {
-    let ids = (0..Method::ALL.len(), any::<u128>(), any::<u64>(), any::<Option<u64>>(), any::<Option<u128>>());
+    let ids =
+        (0..CapabilityMethod::ALL.len(), any::<u128>(), any::<u64>(), any::<Option<u64>>(), any::<Option<u128>>());
     (ids, any::<u64>()).prop_map(|((method, cluster, server, epoch, blob), max_bytes)| Capability {
-        method: Method::ALL[method],
+        method: CapabilityMethod::ALL[method],
         cluster_id: ClusterId(cluster),
         server_id: ServerId(server),
         epoch: epoch.map(Epoch),
@@ -31,7 +32,7 @@ fn any_capability() -> impl Strategy<Value = Capability> {
 
 fn put() -> Capability {
     Capability {
-        method: Method::Put,
+        method: CapabilityMethod::Put,
         cluster_id: ClusterId(1),
         server_id: ServerId(2),
         epoch: Some(Epoch(3)),
@@ -40,9 +41,9 @@ fn put() -> Capability {
     }
 }
 
-fn demand() -> Demand {
-    Demand {
-        method: Method::Put,
+fn demand() -> RequiredCapability {
+    RequiredCapability {
+        method: CapabilityMethod::Put,
         cluster_id: ClusterId(1),
         server_id: ServerId(2),
         epoch: Some(Epoch(3)),
@@ -52,13 +53,13 @@ fn demand() -> Demand {
 
 proptest! {
     #[test]
-    fn what_was_minted_is_read_back(capability in any_capability()) {
-        prop_assert_eq!(Capability::verify(other(), &capability.sign(&key(), END)), Ok(capability));
+    fn signed_capability_round_trips(capability in any_capability()) {
+        prop_assert_eq!(Capability::verify(other(), &capability.sign(&key(), EXPIRES_AT)), Ok(capability));
     }
 
     #[test]
     fn any_altered_bit_is_refused(capability in any_capability(), position in any::<prop::sample::Index>(), bit in 0..8) {
-        let mut form = URL_SAFE_NO_PAD.decode(capability.sign(&key(), END)).expect("minted text decodes");
+        let mut form = URL_SAFE_NO_PAD.decode(capability.sign(&key(), EXPIRES_AT)).expect("minted text decodes");
         let position = position.index(form.len());
         form[position] ^= 1_u8 << bit;
         let altered = URL_SAFE_NO_PAD.encode(form);
@@ -67,7 +68,7 @@ proptest! {
 
     #[test]
     fn any_altered_character_is_refused(capability in any_capability(), position in any::<prop::sample::Index>(), character in any::<u8>()) {
-        let mut text = capability.sign(&key(), END).into_bytes();
+        let mut text = capability.sign(&key(), EXPIRES_AT).into_bytes();
         let position = position.index(text.len());
         prop_assume!(text[position] != character % 128);
         text[position] = character % 128;
@@ -76,11 +77,11 @@ proptest! {
     }
 
     #[test]
-    fn a_directory_node_needs_no_signature_and_nobody_else_goes_without(capability in any_capability()) {
-        let (plain, signed) = (capability.mint(), capability.sign(&key(), END));
-        prop_assert_eq!(Capability::verify(Bearer::Directory, &plain), Ok(capability));
+    fn only_directory_nodes_need_no_signature(capability in any_capability()) {
+        let (plain, signed) = (capability.mint(), capability.sign(&key(), EXPIRES_AT));
+        prop_assert_eq!(Capability::verify(CapabilityBearer::Directory, &plain), Ok(capability));
         prop_assert_eq!(Capability::verify(other(), &plain), Err(CapabilityError::Malformed));
-        prop_assert_eq!(Capability::verify(Bearer::Directory, &signed), Err(CapabilityError::Malformed));
+        prop_assert_eq!(Capability::verify(CapabilityBearer::Directory, &signed), Err(CapabilityError::Malformed));
     }
 
     #[test]
@@ -90,11 +91,11 @@ proptest! {
 
     /// A directory node's capability is unsigned, so the parser itself must reject non-canonical bytes.
     #[test]
-    fn what_is_read_is_written_as_it_came(bytes in any::<[u8; BODY_BYTES]>(), method in 0..10_u8, present in 0..5_u8) {
+    fn encoding_is_canonical(bytes in any::<[u8; BODY_BYTES]>(), method in 0..10_u8, present in 0..5_u8) {
         let mut form = bytes;
-        (form[0], form[1], form[26]) = (FORM, method, present);
+        (form[0], form[1], form[26]) = (FORMAT_VERSION, method, present);
         let text = URL_SAFE_NO_PAD.encode(form);
-        if let Ok(read) = Capability::verify(Bearer::Directory, &text) {
+        if let Ok(read) = Capability::verify(CapabilityBearer::Directory, &text) {
             prop_assert_eq!(read.mint(), text);
         }
     }
@@ -102,33 +103,39 @@ proptest! {
 
 #[test]
 fn another_secret_is_refused() {
-    let text = put().sign(&SigningKey::from_seed(&[8; 32]), END);
+    let text = put().sign(&SigningKey::from_seed(&[8; 32]), EXPIRES_AT);
     assert_eq!(Capability::verify(other(), &text), Err(CapabilityError::Forged));
 }
 
 #[test]
-fn it_ends_when_it_says() {
-    let text = put().sign(&key(), END);
-    assert_eq!(Capability::verify(at(END - 1), &text), Ok(put()));
-    assert_eq!(Capability::verify(at(END), &text), Err(CapabilityError::Ended));
+fn expires_at_its_deadline() {
+    let text = put().sign(&key(), EXPIRES_AT);
+    assert_eq!(Capability::verify(at(EXPIRES_AT - 1), &text), Ok(put()));
+    assert_eq!(Capability::verify(at(EXPIRES_AT), &text), Err(CapabilityError::Ended));
 }
 
 #[test]
 fn a_write_must_name_the_current_epoch() {
     assert_eq!(put().check(&demand()), Ok(()));
     assert_eq!(Capability { epoch: None, ..put() }.check(&demand()), Err(CapabilityError::WrongEpoch));
-    assert_eq!(put().check(&Demand { epoch: Some(Epoch(4)), ..demand() }), Err(CapabilityError::WrongEpoch));
-    assert_eq!(put().check(&Demand { epoch: None, ..demand() }), Err(CapabilityError::WrongEpoch));
-    let get = Capability { method: Method::Get, epoch: None, ..put() };
-    assert_eq!(get.check(&Demand { method: Method::Get, epoch: None, ..demand() }), Ok(()));
+    assert_eq!(
+        put().check(&RequiredCapability { epoch: Some(Epoch(4)), ..demand() }),
+        Err(CapabilityError::WrongEpoch)
+    );
+    assert_eq!(put().check(&RequiredCapability { epoch: None, ..demand() }), Err(CapabilityError::WrongEpoch));
+    let get = Capability { method: CapabilityMethod::Get, epoch: None, ..put() };
+    assert_eq!(get.check(&RequiredCapability { method: CapabilityMethod::Get, epoch: None, ..demand() }), Ok(()));
 }
 
 #[test]
-fn it_is_for_one_call_only() {
-    let refused = |demand: Demand| put().check(&demand).expect_err("is for another call");
-    assert_eq!(refused(Demand { method: Method::Delete, ..demand() }), CapabilityError::WrongMethod);
-    assert_eq!(refused(Demand { cluster_id: ClusterId(9), ..demand() }), CapabilityError::WrongCluster);
-    assert_eq!(refused(Demand { server_id: ServerId(9), ..demand() }), CapabilityError::WrongServer);
-    assert_eq!(refused(Demand { blob_id: Some(BlobId(9)), ..demand() }), CapabilityError::WrongBlob);
-    assert_eq!(refused(Demand { blob_id: None, ..demand() }), CapabilityError::WrongBlob);
+fn is_valid_for_only_one_call() {
+    let refused = |demand: RequiredCapability| put().check(&demand).expect_err("is for another call");
+    assert_eq!(
+        refused(RequiredCapability { method: CapabilityMethod::Delete, ..demand() }),
+        CapabilityError::WrongMethod
+    );
+    assert_eq!(refused(RequiredCapability { cluster_id: ClusterId(9), ..demand() }), CapabilityError::WrongCluster);
+    assert_eq!(refused(RequiredCapability { server_id: ServerId(9), ..demand() }), CapabilityError::WrongServer);
+    assert_eq!(refused(RequiredCapability { blob_id: Some(BlobId(9)), ..demand() }), CapabilityError::WrongBlob);
+    assert_eq!(refused(RequiredCapability { blob_id: None, ..demand() }), CapabilityError::WrongBlob);
 }

@@ -75,7 +75,7 @@ fn tickets_are_for_uploads_and_reads_only() {
 }
 
 #[test]
-fn a_reads_ticket_holds_as_long_as_its_session_for_its_query_alone() {
+fn read_ticket_lasts_for_its_session_and_covers_only_its_query() {
     let scope = TicketScope::read("/read", "file_id=7&version=2");
     let ticket = Ticket::mint(&secret(), holder(), &scope, NOW).expect("a read");
     let end = holder().session_ends_ms;
@@ -93,7 +93,7 @@ fn a_reads_ticket_holds_as_long_as_its_session_for_its_query_alone() {
 }
 
 #[test]
-fn the_query_may_be_spelled_anew_but_not_changed() {
+fn query_may_be_reencoded_but_not_changed() {
     let ticket = minted();
     let spelled = TicketScope { query: "path=/a/%62&owner=ev%65", ..scope() };
     assert_eq!(verify(ticket.as_str(), &spelled, NOW), Ok(UserId(42)));
@@ -136,13 +136,13 @@ fn a_value_cannot_move_from_one_header_to_another() {
 }
 
 #[test]
-fn nothing_of_a_ticket_is_shown() {
+fn debug_output_hides_the_ticket() {
     assert_eq!(format!("{:?}", minted()), "Ticket(…)");
 }
 
 /// A scope that owns its fields, so that proptest can generate them.
 #[derive(Clone, Debug, PartialEq)]
-struct Drawn {
+struct OwnedScope {
     method: &'static str,
     path: &'static str,
     pairs: Vec<(String, String)>,
@@ -150,7 +150,7 @@ struct Drawn {
     headers: [Vec<Vec<u8>>; 4],
 }
 
-impl Drawn {
+impl OwnedScope {
     fn query(&self) -> String {
         url::form_urlencoded::Serializer::new(String::new()).extend_pairs(&self.pairs).finish()
     }
@@ -170,7 +170,7 @@ impl Drawn {
     }
 }
 
-fn drawn() -> impl Strategy<Value = Drawn> {
+fn any_scope() -> impl Strategy<Value = OwnedScope> {
     let header = || vec(vec(any::<u8>(), 0..4), 0..3);
     (
         prop::sample::select(vec!["PUT", "POST"]),
@@ -179,12 +179,12 @@ fn drawn() -> impl Strategy<Value = Drawn> {
         prop::option::of(0_u64..3),
         [header(), header(), header(), header()],
     )
-        .prop_map(|(method, path, pairs, length, headers)| Drawn { method, path, pairs, length, headers })
+        .prop_map(|(method, path, pairs, length, headers)| OwnedScope { method, path, pairs, length, headers })
 }
 
 proptest! {
     #[test]
-    fn a_ticket_holds_for_its_scope_and_for_no_other(mine in drawn(), other in drawn(), user: u64) {
+    fn ticket_is_valid_only_for_its_scope(mine in any_scope(), other in any_scope(), user: u64) {
         let holder = TicketHolder { user_id: UserId(user), ..holder() };
         let ticket = mine.with(|scope| Ticket::mint(&secret(), holder, scope, NOW)).expect("an upload");
         prop_assert_eq!(mine.with(|scope| verify(ticket.as_str(), scope, NOW)), Ok(UserId(user)));
@@ -193,7 +193,7 @@ proptest! {
     }
 
     #[test]
-    fn no_altered_ticket_is_taken(at in 0..LENGTH, flip in 1_u8..=255) {
+    fn rejects_altered_tickets(at in 0..LENGTH, flip in 1_u8..=255) {
         let mut bytes = URL_SAFE_NO_PAD.decode(minted().as_str()).expect("base64url");
         bytes[at] ^= flip;
         prop_assert!(verify(&URL_SAFE_NO_PAD.encode(&bytes), &scope(), NOW).is_err());
@@ -202,12 +202,12 @@ proptest! {
     }
 
     #[test]
-    fn no_other_text_is_taken(text in "\\PC{0,90}") {
+    fn rejects_arbitrary_text(text in "\\PC{0,90}") {
         prop_assert!(verify(&text, &scope(), NOW).is_err());
     }
 
     #[test]
-    fn no_other_secret_takes_it(key: [u8; 32]) {
+    fn rejects_tickets_under_another_secret(key: [u8; 32]) {
         let other = ClusterSecret::from_bytes(key);
         prop_assume!(key != [7; 32]);
         prop_assert_eq!(Ticket::verify(&other, minted().as_str(), &scope(), NOW), Err(TicketError::Mismatch));

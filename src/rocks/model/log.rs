@@ -1,14 +1,14 @@
 //! The format of the write-ahead log: a header, then one record for each batch.
 //!
-//! A record is a checksum, a length and a payload. The header is a record whose payload is a length of the log that is known
-//! to be durable. An invalid record after that length is a torn tail; one before it is damage.
+//! A record is a checksum, a length and a payload. The header is a record whose payload is a length of the log that is
+//! known to be durable. An invalid record after that length is a torn tail; one before it is damage.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 
-use super::tables::{Action, Batch, Change, Snapshot};
+use super::tables::{ModelAction, ModelBatch, ModelChange, ModelSnapshot};
 
 /// The checksum and the length.
 const FRAME_BYTES: usize = 8;
@@ -18,7 +18,7 @@ pub(super) fn header(durable_length: u64) -> Vec<u8> {
     framed(|payload| payload.put_u64(durable_length))
 }
 
-pub(super) fn record(batch: &Batch) -> Vec<u8> {
+pub(super) fn record(batch: &ModelBatch) -> Vec<u8> {
     framed(|payload| {
         for change in &batch.0 {
             payload.put_u8(change.action as u8);
@@ -31,17 +31,17 @@ pub(super) fn record(batch: &Batch) -> Vec<u8> {
 }
 
 /// A complete log that holds these rows.
-pub(super) fn compacted(rows: &Snapshot) -> Vec<u8> {
+pub(super) fn compacted(rows: &ModelSnapshot) -> Vec<u8> {
     let record = record(&rows.to_batch());
     [header((HEADER_BYTES + record.len()) as u64), record].concat()
 }
 
 /// Applies all records before the first invalid one.
-pub(super) fn replay(mut log: Bytes) -> io::Result<Snapshot> {
+pub(super) fn replay(mut log: Bytes) -> io::Result<ModelSnapshot> {
     let damaged = || io::Error::new(ErrorKind::InvalidData, "Corruption: the write-ahead log is damaged");
     let length = log.len();
     let durable_length = next_payload(&mut log).and_then(|mut header| header.try_get_u64().ok()).ok_or_else(damaged)?;
-    let mut rows = Snapshot::default();
+    let mut rows = ModelSnapshot::default();
     while let Some(payload) = next_payload(&mut log) {
         rows.apply(decode(payload).ok_or_else(damaged)?);
     }
@@ -77,15 +77,17 @@ fn next_payload(log: &mut Bytes) -> Option<Bytes> {
     (crc32c::crc32c(log.get(4..end)?) == checksum).then(|| log.split_to(end).slice(FRAME_BYTES..))
 }
 
-fn decode(mut payload: Bytes) -> Option<Batch> {
-    let mut batch = Batch::default();
+fn decode(mut payload: Bytes) -> Option<ModelBatch> {
+    let mut batch = ModelBatch::default();
     while let Ok(action) = payload.try_get_u8() {
-        let action = [Action::Put, Action::Delete, Action::DeleteRange].into_iter().find(|it| *it as u8 == action)?;
+        let action = [ModelAction::Put, ModelAction::Delete, ModelAction::DeleteRange]
+            .into_iter()
+            .find(|it| *it as u8 == action)?;
         let mut field = || {
             let length = payload.try_get_u32().ok()? as usize;
             (length <= payload.len()).then(|| payload.split_to(length))
         };
-        batch.0.push(Change { action, table: field()?, key: field()?, operand: field()? });
+        batch.0.push(ModelChange { action, table: field()?, key: field()?, operand: field()? });
     }
     Some(batch)
 }

@@ -14,7 +14,7 @@ use std::path::Path;
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-pub use self::tables::{Batch, Snapshot};
+pub use self::tables::{ModelBatch, ModelSnapshot};
 use ringmaster_platform::fs::{self, File};
 
 /// Marks an existing database, as in RocksDB. It contains the name of the log.
@@ -23,15 +23,15 @@ const LOG: &str = "000001.log";
 const TEMPORARY: &str = "000002.dbtmp";
 
 /// An ordered key-value store with several tables.
-pub struct Database(Mutex<State>);
+pub struct SimulatedDb(Mutex<SimulatedDbState>);
 
-struct State {
-    rows: Snapshot,
+struct SimulatedDbState {
+    rows: ModelSnapshot,
     /// `None` if the database is read-only.
-    writer: Option<Writer>,
+    writer: Option<SimulatedWalWriter>,
 }
 
-struct Writer {
+struct SimulatedWalWriter {
     log: File,
     length: u64,
     synced_length: u64,
@@ -40,24 +40,24 @@ struct Writer {
     _lock: File,
 }
 
-impl Database {
-    /// Opens or creates a database. As in RocksDB, everything that it recovers is durable afterwards, opening needs free
-    /// space, and the name of a new `dir` is not synced.
+impl SimulatedDb {
+    /// Opens or creates a database. As in RocksDB, everything that it recovers is durable afterwards, opening needs
+    /// free space, and the name of a new `dir` is not synced.
     pub fn open(dir: impl AsRef<Path>) -> io::Result<Self> {
         let dir = dir.as_ref();
         fs::create_dir_all(dir)?;
         let lock = File::open(dir)?;
         lock.try_lock()?;
         let exists = fs::try_exists(dir.join(CURRENT))?;
-        let rows = if exists { read(dir)? } else { Snapshot::default() };
+        let rows = if exists { read(dir)? } else { ModelSnapshot::default() };
         let (log, length) = store(dir, &rows, exists)?;
-        let writer = Writer { log, length, synced_length: length, failure: None, _lock: lock };
-        Ok(Self(Mutex::new(State { rows, writer: Some(writer) })))
+        let writer = SimulatedWalWriter { log, length, synced_length: length, failure: None, _lock: lock };
+        Ok(Self(Mutex::new(SimulatedDbState { rows, writer: Some(writer) })))
     }
 
     /// Opens an existing database without locking or changing it.
     pub fn open_read_only(dir: impl AsRef<Path>) -> io::Result<Self> {
-        Ok(Self(Mutex::new(State { rows: read(dir.as_ref())?, writer: None })))
+        Ok(Self(Mutex::new(SimulatedDbState { rows: read(dir.as_ref())?, writer: None })))
     }
 
     pub fn get(&self, table: &str, key: impl AsRef<[u8]>) -> Option<Bytes> {
@@ -65,12 +65,13 @@ impl Database {
     }
 
     /// The current rows, for scans and for consistent reads.
-    pub fn snapshot(&self) -> Snapshot {
+    pub fn snapshot(&self) -> ModelSnapshot {
         self.state().rows.clone()
     }
 
-    /// Applies a batch atomically, without syncing it. After a failure the database refuses writes until it is reopened.
-    pub fn write(&self, batch: Batch) -> io::Result<()> {
+    /// Applies a batch atomically, without syncing it. After a failure the database refuses writes until it is
+    /// reopened.
+    pub fn write(&self, batch: ModelBatch) -> io::Result<()> {
         let mut state = self.state();
         let writer = state.writer()?;
         let record = log::record(&batch);
@@ -94,8 +95,8 @@ impl Database {
         Ok(())
     }
 
-    /// Copies the database to `dir`, which must not exist. As in RocksDB, both are durable afterwards, but the name of `dir` is
-    /// not synced.
+    /// Copies the database to `dir`, which must not exist. As in RocksDB, both are durable afterwards, but the name of
+    /// `dir` is not synced.
     pub fn checkpoint(&self, dir: impl AsRef<Path>) -> io::Result<()> {
         if self.state().writer.is_some() {
             self.sync()?;
@@ -104,13 +105,13 @@ impl Database {
         store(dir.as_ref(), &self.snapshot(), false).map(drop)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SimulatedDbState> {
         self.0.lock()
     }
 }
 
-impl State {
-    fn writer(&mut self) -> io::Result<&mut Writer> {
+impl SimulatedDbState {
+    fn writer(&mut self) -> io::Result<&mut SimulatedWalWriter> {
         let writer =
             self.writer.as_mut().ok_or_else(|| io::Error::new(ErrorKind::Unsupported, "the database is read-only"))?;
         match &writer.failure {
@@ -120,14 +121,14 @@ impl State {
     }
 }
 
-impl Writer {
+impl SimulatedWalWriter {
     fn remember_failure(&mut self, result: io::Result<()>) -> io::Result<()> {
         result.inspect_err(|error| self.failure = Some(duplicate(error)))
     }
 }
 
-/// Removes batches from the log of a closed database, as when RocksDB loses one of its log files. `pick` gets the number of
-/// batches written since the database was last opened, and returns those to remove.
+/// Removes batches from the log of a closed database, as when RocksDB loses one of its log files. `pick` gets the
+/// number of batches written since the database was last opened, and returns those to remove.
 pub fn lose_writes(dir: impl AsRef<Path>, pick: impl FnOnce(usize) -> Range<usize>) -> io::Result<()> {
     let log = fs::read(dir.as_ref().join(LOG))?;
     replace(dir.as_ref(), LOG, &log::without(log.into(), pick)).map(drop)
@@ -137,7 +138,7 @@ fn duplicate(error: &io::Error) -> io::Error {
     error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error)
 }
 
-fn read(dir: &Path) -> io::Result<Snapshot> {
+fn read(dir: &Path) -> io::Result<ModelSnapshot> {
     let damaged = |text| io::Error::new(ErrorKind::InvalidData, text);
     if fs::read(dir.join(CURRENT))?.strip_suffix(b"\n") != Some(LOG.as_bytes()) {
         return Err(damaged("Corruption: CURRENT is malformed"));
@@ -149,7 +150,7 @@ fn read(dir: &Path) -> io::Result<Snapshot> {
 }
 
 /// Replaces the log with one that holds `rows`, and returns it with its length.
-fn store(dir: &Path, rows: &Snapshot, has_current: bool) -> io::Result<(File, u64)> {
+fn store(dir: &Path, rows: &ModelSnapshot, has_current: bool) -> io::Result<(File, u64)> {
     let bytes = log::compacted(rows);
     let log = replace(dir, LOG, &bytes)?;
     if !has_current {

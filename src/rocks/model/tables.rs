@@ -8,11 +8,11 @@ use bytes::Bytes;
 
 /// Changes that are applied in order, and atomically.
 #[derive(Clone, Debug, Default)]
-pub struct Batch(pub(super) Vec<Change>);
+pub struct ModelBatch(pub(super) Vec<ModelChange>);
 
 #[derive(Clone, Debug)]
-pub(super) struct Change {
-    pub(super) action: Action,
+pub(super) struct ModelChange {
+    pub(super) action: ModelAction,
     pub(super) table: Bytes,
     pub(super) key: Bytes,
     /// The value to put, or the end of the range to delete.
@@ -20,29 +20,34 @@ pub(super) struct Change {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Action {
+pub(super) enum ModelAction {
     Put,
     Delete,
     DeleteRange,
 }
 
-impl Batch {
+impl ModelBatch {
     pub fn put(&mut self, table: &str, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
-        self.push(Action::Put, table, key.as_ref(), value.as_ref());
+        self.push(ModelAction::Put, table, key.as_ref(), value.as_ref());
     }
 
     pub fn delete(&mut self, table: &str, key: impl AsRef<[u8]>) {
-        self.push(Action::Delete, table, key.as_ref(), &[]);
+        self.push(ModelAction::Delete, table, key.as_ref(), &[]);
     }
 
     /// Deletes the keys from `start` up to, but not including, `end`.
     pub fn delete_range(&mut self, table: &str, start: impl AsRef<[u8]>, end: impl AsRef<[u8]>) {
-        self.push(Action::DeleteRange, table, start.as_ref(), end.as_ref());
+        self.push(ModelAction::DeleteRange, table, start.as_ref(), end.as_ref());
     }
 
-    fn push(&mut self, action: Action, table: &str, key: &[u8], operand: &[u8]) {
+    fn push(&mut self, action: ModelAction, table: &str, key: &[u8], operand: &[u8]) {
         let mut all = Bytes::from([table.as_bytes(), key, operand].concat());
-        self.0.push(Change { action, table: all.split_to(table.len()), key: all.split_to(key.len()), operand: all });
+        self.0.push(ModelChange {
+            action,
+            table: all.split_to(table.len()),
+            key: all.split_to(key.len()),
+            operand: all,
+        });
     }
 }
 
@@ -50,9 +55,9 @@ type Table = BTreeMap<Bytes, Bytes>;
 
 /// All rows at one moment. A table is copied when it is first changed while a snapshot shares it.
 #[derive(Clone, Debug, Default)]
-pub struct Snapshot(Arc<BTreeMap<Bytes, Arc<Table>>>);
+pub struct ModelSnapshot(Arc<BTreeMap<Bytes, Arc<Table>>>);
 
-impl Snapshot {
+impl ModelSnapshot {
     pub fn get(&self, table: &str, key: impl AsRef<[u8]>) -> Option<Bytes> {
         self.0.get(table.as_bytes())?.get(key.as_ref()).cloned()
     }
@@ -80,26 +85,26 @@ impl Snapshot {
         table.map(|table| table.range::<[u8], _>((start, end))).unwrap_or_default()
     }
 
-    pub(super) fn apply(&mut self, batch: Batch) {
+    pub(super) fn apply(&mut self, batch: ModelBatch) {
         let tables = Arc::make_mut(&mut self.0);
-        for Change { action, table, key, operand } in batch.0 {
+        for ModelChange { action, table, key, operand } in batch.0 {
             let table = Arc::make_mut(tables.entry(table).or_default());
             match action {
-                Action::Put => _ = table.insert(key, operand),
-                Action::Delete => _ = table.remove(&key),
-                Action::DeleteRange => table.retain(|other, _| *other < key || *other >= operand),
+                ModelAction::Put => _ = table.insert(key, operand),
+                ModelAction::Delete => _ = table.remove(&key),
+                ModelAction::DeleteRange => table.retain(|other, _| *other < key || *other >= operand),
             }
         }
     }
 
     /// The batch that creates these rows in an empty database.
-    pub(super) fn to_batch(&self) -> Batch {
-        let put = |table: &Bytes, (key, value): (&Bytes, &Bytes)| Change {
-            action: Action::Put,
+    pub(super) fn to_batch(&self) -> ModelBatch {
+        let put = |table: &Bytes, (key, value): (&Bytes, &Bytes)| ModelChange {
+            action: ModelAction::Put,
             table: table.clone(),
             key: key.clone(),
             operand: value.clone(),
         };
-        Batch(self.0.iter().flat_map(|(name, table)| table.iter().map(move |row| put(name, row))).collect())
+        ModelBatch(self.0.iter().flat_map(|(name, table)| table.iter().map(move |row| put(name, row))).collect())
     }
 }

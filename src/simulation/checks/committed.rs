@@ -10,7 +10,7 @@ use url::{Host, Url};
 use ringmaster_consensus::simulation::{self as consensus, AppliedEntry};
 use ringmaster_domain::rows::{Content, ContentState, Extent, Placement, Server};
 use ringmaster_domain::{
-    BlobId, ContentId, CopyAt, Fault, MemoryStore, Overlay, ReadStore, ServerId, ServerUuid, Store, Table, query,
+    BlobId, ContentId, CopyAt, Fault, MemoryStore, ReadStore, ServerId, ServerUuid, Store, StoreOverlay, Table, query,
     recovery, safe_mode, simulation,
 };
 use ringmaster_types::record::Record as _;
@@ -19,7 +19,7 @@ use ringmaster_types::record::Record as _;
 pub(super) type RowChange = (Table, Vec<u8>, Option<Vec<u8>>);
 
 #[derive(Default)]
-pub(super) struct Committed {
+pub(super) struct CommittedState {
     rows: MemoryStore,
     index: Option<u64>,
     digest: u64,
@@ -38,7 +38,7 @@ pub(super) struct Committed {
 
 /// The effects of a state change that the other checks need.
 #[derive(Default)]
-pub(super) struct Transition {
+pub(super) struct StateTransition {
     /// The copies that extent records newly reference.
     pub named: Vec<CopyAt>,
     /// The effective `min_copies` before, if the policy has changed.
@@ -56,7 +56,7 @@ pub(super) fn readable<T>(result: Result<T, Fault>) -> T {
     result.expect("the committed state is readable")
 }
 
-impl Committed {
+impl CommittedState {
     pub(super) fn rows(&self) -> &dyn ReadStore {
         &self.rows
     }
@@ -79,8 +79,8 @@ impl Committed {
     }
 
     /// Applies the entry at [`Self::next_index`].
-    pub(super) fn apply(&mut self, entry: &AppliedEntry) -> Transition {
-        let mut overlay = Overlay::new(&self.rows);
+    pub(super) fn apply(&mut self, entry: &AppliedEntry) -> StateTransition {
+        let mut overlay = StoreOverlay::new(&self.rows);
         if let Some(proposals) = &entry.proposals {
             readable(consensus::apply(&mut overlay, entry.index, proposals));
         }
@@ -90,7 +90,7 @@ impl Committed {
     }
 
     /// Takes over a node's state, where the entries that lead to it are unknown.
-    pub(super) fn adopt(&mut self, index: u64, rows: &MemoryStore) -> Transition {
+    pub(super) fn adopt(&mut self, index: u64, rows: &MemoryStore) -> StateTransition {
         self.change(index, self.differences(rows))
     }
 
@@ -108,14 +108,14 @@ impl Committed {
         missing.chain(new.map(|(table, key, value)| (table, key.to_vec(), Some(value.to_vec())))).collect()
     }
 
-    fn change(&mut self, index: u64, changes: Vec<RowChange>) -> Transition {
+    fn change(&mut self, index: u64, changes: Vec<RowChange>) -> StateTransition {
         let touches = |wanted: Table| changes.iter().any(|(table, ..)| *table == wanted);
         let previous_min_copies = touches(Table::Policy).then(|| self.min_copies());
         let removed = changes.iter().filter(|(table, _, value)| *table == Table::Placements && value.is_none());
         let blobs: BTreeSet<_> = removed.map(|(_, key, _)| readable(simulation::placement_key(key)).1).collect();
         let reduced: Vec<_> = blobs.into_iter().filter_map(|blob| self.record(blob)).collect();
-        let standings = (!reduced.is_empty()).then(|| self.standings());
-        let mut transition = Transition { previous_min_copies, reduced, ..Transition::default() };
+        let server_states = (!reduced.is_empty()).then(|| self.server_states());
+        let mut transition = StateTransition { previous_min_copies, reduced, ..StateTransition::default() };
         for (table, key, value) in changes {
             let old = readable(self.rows.get(table, &key));
             if old == value {
@@ -132,7 +132,7 @@ impl Committed {
             }
         }
         transition.has_changed_topology =
-            previous_min_copies.is_some() || standings.is_some_and(|before| before != self.standings());
+            previous_min_copies.is_some() || server_states.is_some_and(|before| before != self.server_states());
         self.index = Some(index);
         self.digests.insert(index, self.digest);
 
@@ -148,12 +148,12 @@ impl Committed {
     }
 
     /// The fields of each file server that decide whether its copies count, and whether it accepts files.
-    fn standings(&self) -> Vec<impl PartialEq + use<>> {
+    fn server_states(&self) -> Vec<impl PartialEq + use<>> {
         let servers = self.servers().into_values();
         servers.map(|it| (it.server_id, it.state, it.leaving, it.full, it.epoch, it.counted_from)).collect()
     }
 
-    fn note_row(&mut self, table: Table, key: &[u8], value: &[u8], transition: &mut Transition) {
+    fn note_row(&mut self, table: Table, key: &[u8], value: &[u8], transition: &mut StateTransition) {
         if table == Table::Placements {
             let (server_id, blob_id) = readable(simulation::placement_key(key));
             let copy_id = readable(Placement::from_bytes(value)).copy_id;

@@ -4,23 +4,23 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::disks;
-use super::ledger::{Condition, CopyOn};
-use super::truth::Truth;
-use crate::machine::Machine;
-use crate::world::{self, Group};
+use super::ledger::{CopyCondition, HostedCopy};
+use super::truth::GroundTruth;
+use crate::machine::SimMachine;
+use crate::world::{self, CounterGroup};
 use ringmaster_domain::{CopyAt, CopyId};
-use ringmaster_fileserver::simulation::{Erased, InventoryRound};
+use ringmaster_fileserver::simulation::{CopyErasedEvent, InventoryRound};
 
-pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
+pub(super) fn erased(truth: &mut GroundTruth, server: &SimMachine, erased: &CopyErasedEvent) {
     let (blob, host) = (erased.blob_id, server.address);
     let promised = truth.ledger.promised(blob, host);
     if let Some(new) = erased.replaced_by {
         detail!(server.name, "replaces its copy of blob {blob} by {new}");
-        return promised.into_iter().for_each(|copy| truth.ledger.set(copy, Condition::BeingReplaced));
+        return promised.into_iter().for_each(|copy| truth.ledger.set(copy, CopyCondition::BeingReplaced));
     }
     // A copy whose record is unreadable is either damaged, or the intact one behind a temporary read error.
     let copy = erased.copy_id.or(promised.map(|copy| copy.copy)).unwrap_or(CopyId(0));
-    let copy = CopyOn { blob, host, copy };
+    let copy = HostedCopy { blob, host, copy };
     detail!(server.name, "erases {copy}");
     let beside = promised.filter(|other| is_beside(server, *other, copy));
     let beside = beside.and_then(|other| Some((other, truth.ledger.condition(other)?)));
@@ -28,30 +28,30 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
     if has_caught_up || !truth.was_released_before_rewind(copy) {
         let was_named = truth.ledger.get(copy).is_some_and(|fate| fate.was_named);
         world::count(
-            Group::Check,
+            CounterGroup::Check,
             if was_named { "erasure of a released copy" } else { "erasure of an unrecorded copy" },
         );
         if let Some(check) = violation(truth, server, copy, was_named) {
             world::fail(check, format_args!("{} erases {copy} at entry {:?}", server.name, truth.committed.index()));
         }
     }
-    truth.ledger.set(copy, Condition::Erased);
+    truth.ledger.set(copy, CopyCondition::Erased);
     // The erasure must not affect the server's other copy of the blob.
     beside.into_iter().for_each(|(other, condition)| truth.ledger.set(other, condition));
     truth.erasers.extend(server.process().map(|process| (copy, Arc::downgrade(&process))));
 }
 
 /// Ends the time in which a server's erasures may come from the abandoned timeline.
-pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRound) {
+pub(super) fn inventory(truth: &mut GroundTruth, server: &SimMachine, round: InventoryRound) {
     if let (Some(timeline), InventoryRound::Finished) = (&mut truth.abandoned, round)
-        && truth.cluster.excuses.rewind_accepted()
+        && truth.cluster.waivers.rewind_accepted()
     {
         timeline.caught_up.insert(server.address);
     }
 }
 
 /// The name of the first check that an erasure violates.
-fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> Option<&'static str> {
+fn violation(truth: &GroundTruth, server: &SimMachine, copy: HostedCopy, was_named: bool) -> Option<&'static str> {
     let committed = &truth.committed;
     // A node may withdraw its own unrecorded write at any time, and an erasure that is under way is not recalled.
     let is_forbidden = |earlier: &Option<BTreeSet<CopyAt>>| {
@@ -76,7 +76,7 @@ fn violation(truth: &Truth, server: &Machine, copy: CopyOn, was_named: bool) -> 
 }
 
 /// Whether the server holds `other` intact next to `erased`, one of them in a pack and one in a file.
-fn is_beside(server: &Machine, other: CopyOn, erased: CopyOn) -> bool {
+fn is_beside(server: &SimMachine, other: HostedCopy, erased: HostedCopy) -> bool {
     let found = disks::current(server, Some(other.blob)).copies;
     let has_erased_file = found.iter().any(|found| !found.is_packed && found.copy_id == Some(erased.copy));
     let mut others = found.iter().filter(|found| found.is_intact && found.copy_id == Some(other.copy));
@@ -85,7 +85,7 @@ fn is_beside(server: &Machine, other: CopyOn, erased: CopyOn) -> bool {
 
 /// Whether a released copy is intact, and has not been erasable since its release, while its blob is live. No disaster
 /// excuses its erasure.
-fn is_needed(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
+fn is_needed(truth: &GroundTruth, server: &SimMachine, copy: HostedCopy) -> bool {
     if truth.erasable.contains(&copy) || !truth.committed.live_extents().contains_key(&copy.blob) {
         return false;
     }
@@ -93,9 +93,9 @@ fn is_needed(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
     found.iter().any(|found| found.is_intact && found.copy_id == Some(copy.copy))
 }
 
-fn is_last_good_copy(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
-    let is_apart = |other: CopyOn| other.host != copy.host || is_beside(server, other, copy);
-    let is_good_elsewhere = |other: CopyOn| truth.is_good(other) && is_apart(other);
+fn is_last_good_copy(truth: &GroundTruth, server: &SimMachine, copy: HostedCopy) -> bool {
+    let is_apart = |other: HostedCopy| other.host != copy.host || is_beside(server, other, copy);
+    let is_good_elsewhere = |other: HostedCopy| truth.is_good(other) && is_apart(other);
     if truth.ledger.of_blob(copy.blob).any(|(other, _)| is_good_elsewhere(other))
         || truth.committed.record(copy.blob).is_none()
         || truth.may_be_lost(copy.blob)
@@ -104,13 +104,14 @@ fn is_last_good_copy(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
         return false;
     }
     // The ledger lacks copies whose server crashed before it sent a receipt.
-    let has_it = |machine: &Machine| disks::current(machine, Some(copy.blob)).copies.iter().any(|copy| copy.is_intact);
+    let has_it =
+        |machine: &SimMachine| disks::current(machine, Some(copy.blob)).copies.iter().any(|copy| copy.is_intact);
     let others = truth.cluster.servers();
     has_it(server) && !others.iter().any(|other| other.machine.address != copy.host && has_it(&other.machine))
 }
 
 /// Whether a copy holds a write that was acknowledged before a rewind which the operator has not confirmed.
-fn is_kept_for_the_operator(truth: &Truth, copy: CopyOn) -> bool {
+fn is_kept_for_the_operator(truth: &GroundTruth, copy: HostedCopy) -> bool {
     let is_needed = truth.abandoned.as_ref().is_some_and(|timeline| timeline.needed.contains(&copy));
-    is_needed && !truth.cluster.excuses.rewind_accepted()
+    is_needed && !truth.cluster.waivers.rewind_accepted()
 }

@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::ledger::{Condition, CopyOn};
-use super::spread::Topology;
-use super::truth::{Truth, read_truth};
-use crate::cluster::{Cluster, Node};
-use crate::machine::Machine;
-use crate::world::{self, Group};
+use super::ledger::{CopyCondition, HostedCopy};
+use super::spread::PhysicalTopology;
+use super::truth::{GroundTruth, read_truth};
+use crate::cluster::{SimCluster, SimNode};
+use crate::machine::SimMachine;
+use crate::world::{self, CounterGroup};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_directory::simulation as directory;
 use ringmaster_domain::BlobId;
@@ -26,7 +26,7 @@ const REPORT_LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(200);
 
 /// A node's report, if it is based on the committed state and that has not changed meanwhile.
-pub(super) async fn current_report(node: &Node) -> Option<ClusterHealth> {
+pub(super) async fn current_report(node: &SimNode) -> Option<ClusterHealth> {
     let applied = || node.inspect(|directory| consensus::state(directory.handle()).applied_index())?;
     let index = applied()?;
     let (process, report) = (node.machine.process()?, node.inspect(directory::health)?);
@@ -35,7 +35,7 @@ pub(super) async fn current_report(node: &Node) -> Option<ClusterHealth> {
     (is_current && !report.stale).then_some(report)
 }
 
-pub(super) async fn check_report(node: &Node) {
+pub(super) async fn check_report(node: &SimNode) {
     let Some(report) = current_report(node).await else { return };
     let problem = read_truth(|truth| {
         if truth.may_diverge(&node.machine) {
@@ -55,13 +55,13 @@ pub(super) async fn check_report(node: &Node) {
     }
 }
 
-fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
+fn contradiction(truth: &GroundTruth, report: &ClusterHealth) -> Option<String> {
     let is_healthy = report.level == HealthLevel::Healthy;
     if !is_healthy && report.tolerated_machine_failures == 0 {
         return None;
     }
-    world::count(Group::Check, if is_healthy { "healthy report" } else { "degraded report" });
-    let topology = Topology::of(truth);
+    world::count(CounterGroup::Check, if is_healthy { "healthy report" } else { "degraded report" });
+    let topology = PhysicalTopology::of(truth);
     truth.committed.live_extents().into_iter().find_map(|(blob, extent)| {
         let spread = topology.spread(topology.credible(&extent));
         let is_false = (is_healthy && !spread.reaches(topology.target))
@@ -71,7 +71,7 @@ fn contradiction(truth: &Truth, report: &ClusterHealth) -> Option<String> {
 }
 
 /// Waits until the leader reports the cluster as unavailable, or every blob can be read.
-pub(crate) async fn expect_report_of_unreadable_files(cluster: &Cluster) {
+pub(crate) async fn expect_report_of_unreadable_files(cluster: &SimCluster) {
     // Other faults can keep the directory from working until they stop.
     let deadline = world::now() + cluster.scenario.duration + REPORT_LIMIT;
     while let Some(blob) = read_truth(unreadable_blob) {
@@ -81,7 +81,7 @@ pub(crate) async fn expect_report_of_unreadable_files(cluster: &Cluster) {
         };
         match report {
             Some(report) if report.level == HealthLevel::Unavailable => {
-                return world::count(Group::Check, "unreadable files reported");
+                return world::count(CounterGroup::Check, "unreadable files reported");
             }
             _ if world::now() > deadline => {
                 return world::fail("unreadable files not reported", format_args!("blob {blob}: {report:?}"));
@@ -92,10 +92,11 @@ pub(crate) async fn expect_report_of_unreadable_files(cluster: &Cluster) {
 }
 
 /// A live blob that is on no working disk, after failures that the cluster has noticed.
-fn unreadable_blob(truth: &Truth) -> Option<BlobId> {
-    let topology = Topology::of(truth);
-    let is_served =
-        |copy: CopyOn| truth.is_good(copy) && truth.references(copy).any(|copy| topology.is_serving(copy.server_id));
+fn unreadable_blob(truth: &GroundTruth) -> Option<BlobId> {
+    let topology = PhysicalTopology::of(truth);
+    let is_served = |copy: HostedCopy| {
+        truth.is_good(copy) && truth.references(copy).any(|copy| topology.is_serving(copy.server_id))
+    };
     let is_unreadable = |extent: &Extent| {
         topology.credible(extent).is_empty() && !truth.ledger.of_blob(extent.blob_id).any(|(copy, _)| is_served(copy))
     };
@@ -103,29 +104,29 @@ fn unreadable_blob(truth: &Truth) -> Option<BlobId> {
 }
 
 /// Checks that the copies which vanished before an inventory no longer count after it.
-pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRound) {
+pub(super) fn inventory(truth: &mut GroundTruth, server: &SimMachine, round: InventoryRound) {
     if truth.vanished.is_empty() {
         return;
     }
     if matches!(round, InventoryRound::Began) {
-        let is_recorded = |copy: &CopyOn| truth.is_recorded(*copy);
-        let recorded: BTreeSet<CopyOn> = truth.vanished.keys().copied().filter(is_recorded).collect();
+        let is_recorded = |copy: &HostedCopy| truth.is_recorded(*copy);
+        let recorded: BTreeSet<HostedCopy> = truth.vanished.keys().copied().filter(is_recorded).collect();
         for (copy, vanished) in truth.vanished.iter_mut().filter(|(copy, _)| copy.host == server.address) {
             vanished.is_due = recorded.contains(copy);
         }
         return;
     }
     let due = truth.vanished.extract_if(.., |copy, vanished| copy.host == server.address && vanished.is_due);
-    let due: Vec<CopyOn> = due.map(|(copy, _)| copy).collect();
+    let due: Vec<HostedCopy> = due.map(|(copy, _)| copy).collect();
     if due.is_empty() || truth.is_index_in_doubt() {
         return;
     }
-    world::count(Group::Check, "inventory notices a missing copy");
+    world::count(CounterGroup::Check, "inventory notices a missing copy");
     let servers = truth.committed.servers();
     for extent in truth.committed.live_extents().values() {
         let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica));
         let is_missing =
-            |copy: &CopyOn| due.contains(copy) && truth.ledger.condition(*copy) == Some(Condition::Missing);
+            |copy: &HostedCopy| due.contains(copy) && truth.ledger.condition(*copy) == Some(CopyCondition::Missing);
         if let Some(copy) = counted.map(|replica| truth.locate_replica(extent, replica)).find(is_missing) {
             world::fail("inventory overlooks a missing copy", format_args!("{copy} still counts on {}", server.name));
         }
@@ -133,8 +134,8 @@ pub(super) fn inventory(truth: &mut Truth, server: &Machine, round: InventoryRou
 }
 
 /// Checks that no file depends on a server that is reported as drained.
-pub(super) fn check_drained(truth: &Truth, server: &Machine) {
-    world::count(Group::Check, "drained report");
+pub(super) fn check_drained(truth: &GroundTruth, server: &SimMachine) {
+    world::count(CounterGroup::Check, "drained report");
     for (blob, extent) in truth.committed.live_extents() {
         let is_recorded_here = truth.recorded(&extent).any(|copy| copy.host == server.address);
         // A new leader may replace a copy just before its predecessor's commit names it. The replacement is read in its

@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 
 use super::committed::readable;
-use super::ledger::{Condition, CopyOn};
-use super::spread::{Spread, Topology};
-use super::truth::{Truth, read_truth, with_truth};
+use super::ledger::{CopyCondition, HostedCopy};
+use super::spread::{PhysicalSpread, PhysicalTopology};
+use super::truth::{GroundTruth, read_truth, with_truth};
 use super::{disks, durability, health, replicas};
-use crate::cluster::{Cluster, Server};
-use crate::scenario::{Timers, one_of};
-use crate::world::{self, Group};
+use crate::cluster::{SimCluster, SimFileServer};
+use crate::scenario::{ScenarioTimers, one_of};
+use crate::world::{self, CounterGroup};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_domain::rows::{Extent, ServerState};
 use ringmaster_domain::{BlobId, Table, query, safe_mode, simulation};
@@ -27,7 +27,7 @@ const POLL: Duration = Duration::from_millis(200);
 const SCRUB_PAUSE: Duration = Duration::from_secs(20);
 
 /// Repairs and erasures can each cause more of the other, so the sum of the timers is allowed several times.
-fn bound(timers: &Timers) -> Duration {
+fn bound(timers: &ScenarioTimers) -> Duration {
     let repair = timers.dead_after + timers.out_after + timers.repair_interval + timers.inventory;
     let erasure = timers.grace + timers.quarantine + 2 * timers.linger + timers.receipt_ttl;
     LONGEST_BACKOFF + 3 * (repair + erasure)
@@ -35,29 +35,29 @@ fn bound(timers: &Timers) -> Duration {
 
 /// How much of the garbage collection a run waits for. Its timers make up much of a short run, so not every run waits.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Awaited {
+enum SettleGoal {
     Repairs,
     Erasures,
     /// A garbage row outlives its copy.
     GarbageRows,
 }
 
-impl Awaited {
-    fn choose(truth: &mut Truth) -> Self {
-        use Awaited::{Erasures, GarbageRows, Repairs};
+impl SettleGoal {
+    fn choose(truth: &mut GroundTruth) -> Self {
+        use SettleGoal::{Erasures, GarbageRows, Repairs};
         // After a disaster, the dangerous erasures are those that follow the end of safe mode.
         let least = if truth.cluster.scenario.disaster.is_some() { Erasures } else { Repairs };
         one_of(&mut truth.random, [least, least, Erasures, GarbageRows])
     }
 }
 
-pub(super) async fn wait(cluster: &Cluster) {
-    let awaited = with_truth(Awaited::choose);
+pub(super) async fn wait(cluster: &SimCluster) {
+    let goal = with_truth(SettleGoal::choose);
     let began = world::now();
     let (mut next_scrub, mut shown) = (began, String::new());
     loop {
-        let Err(remaining) = settled(cluster, awaited).await else {
-            world::count(Group::Check, "settled");
+        let Err(remaining) = settled(cluster, goal).await else {
+            world::count(CounterGroup::Check, "settled");
             return read_truth(|truth| {
                 replicas::check_invariants(truth);
                 cluster.servers().iter().for_each(|server| durability::verify_recovery(truth, &server.machine));
@@ -67,7 +67,7 @@ pub(super) async fn wait(cluster: &Cluster) {
         if waited > bound(&cluster.scenario.timers) {
             return world::fail(&format!("not settled: {remaining}"), format_args!("after {waited:?}: {remaining:#}"));
         }
-        if world::shows(world::Detail::Events) && shown != remaining.to_string() {
+        if world::shows(world::TimelineDetail::Events) && shown != remaining.to_string() {
             note!("checks", "wait for {remaining:#}");
             shown = remaining.to_string();
         }
@@ -82,35 +82,39 @@ pub(super) async fn wait(cluster: &Cluster) {
 }
 
 /// The outermost context of the error names the kind of work that remains.
-async fn settled(cluster: &Cluster, awaited: Awaited) -> anyhow::Result<()> {
+async fn settled(cluster: &SimCluster, goal: SettleGoal) -> anyhow::Result<()> {
     let expects_health = read_truth(|truth| {
-        let outlook = Outlook::of(truth);
+        let achievable = AchievableState::of(truth);
         directory_is_current(truth).context("the directory")?;
-        repairs_are_done(truth, &outlook).context("repairs")?;
+        repairs_are_done(truth, &achievable).context("repairs")?;
         // Compaction makes garbage, so it must finish first.
-        ensure!(!outlook.can_finish || !truth.committed.has_rows(Table::Patched), "compaction");
-        if awaited != Awaited::Repairs && !outlook.is_held {
-            garbage_rows_are_gone(truth, awaited).context("garbage rows")?;
+        ensure!(!achievable.can_finish || !truth.committed.has_rows(Table::Patched), "compaction");
+        if goal != SettleGoal::Repairs && !achievable.is_held {
+            garbage_rows_are_gone(truth, goal).context("garbage rows")?;
             unrecorded_copies_are_erased(truth).context("unrecorded copies")?;
-            cluster.servers().iter().try_for_each(|server| disk_matches(truth, &outlook, server)).context("disks")?;
-            world::count(Group::Check, "settled without garbage");
+            cluster
+                .servers()
+                .iter()
+                .try_for_each(|server| disk_matches(truth, &achievable, server))
+                .context("disks")?;
+            world::count(CounterGroup::Check, "settled without garbage");
         }
         replicas_are_equal(truth).context("replicas")?;
-        anyhow::Ok(outlook.can_be_healthy)
+        anyhow::Ok(achievable.can_be_healthy)
     })?;
     if expects_health {
         leader_reports_health(cluster).await.context("health")?;
-        world::count(Group::Check, "settled and healthy");
+        world::count(CounterGroup::Check, "settled and healthy");
     }
     Ok(())
 }
 
 /// The best state that the cluster can reach with its remaining machines and data.
-struct Outlook {
+struct AchievableState {
     /// The live extents, except those without an intact copy after a fault beyond the guarantees.
     repairable: BTreeMap<BlobId, Extent>,
     /// The spread that each repairable extent must have on servers that are not being drained.
-    spread: Spread,
+    spread: PhysicalSpread,
     /// Whether no repair or drain is blocked by lost data or too few servers.
     can_finish: bool,
     can_be_healthy: bool,
@@ -118,8 +122,8 @@ struct Outlook {
     is_held: bool,
 }
 
-impl Outlook {
-    fn of(truth: &Truth) -> Self {
+impl AchievableState {
+    fn of(truth: &GroundTruth) -> Self {
         let mut repairable = truth.committed.live_extents();
         let all = repairable.len();
         repairable.retain(|blob, extent| !truth.may_be_lost(*blob) || !truth.good_copies(extent).is_empty());
@@ -127,8 +131,8 @@ impl Outlook {
         let exists = |id| machines.iter().any(|server| server.id() == Some(id));
         let staying = servers.values().filter(|server| exists(server.server_id) && !server.leaving);
         let staying = staying.map(|server| truth.committed.host(server.server_id));
-        let spread = Spread::of(&truth.cluster.scenario, staying).with_copies(truth.committed.copies());
-        let can_finish = repairable.len() == all && spread.reaches(Topology::of(truth).target);
+        let spread = PhysicalSpread::of(&truth.cluster.scenario, staying).with_copies(truth.committed.copies());
+        let can_finish = repairable.len() == all && spread.reaches(PhysicalTopology::of(truth).target);
         Self {
             repairable,
             spread,
@@ -139,7 +143,7 @@ impl Outlook {
     }
 }
 
-fn directory_is_current(truth: &Truth) -> anyhow::Result<()> {
+fn directory_is_current(truth: &GroundTruth) -> anyhow::Result<()> {
     for node in truth.cluster.nodes() {
         let name = &node.machine.name;
         let status = node.inspect(|directory| directory.handle().status());
@@ -152,7 +156,7 @@ fn directory_is_current(truth: &Truth) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn replicas_are_equal(truth: &Truth) -> anyhow::Result<()> {
+fn replicas_are_equal(truth: &GroundTruth) -> anyhow::Result<()> {
     for node in truth.cluster.nodes() {
         let name = &node.machine.name;
         let state = node.inspect(|directory| consensus::state(directory.handle())).context("a node has stopped")?;
@@ -166,48 +170,52 @@ fn replicas_are_equal(truth: &Truth) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn repairs_are_done(truth: &Truth, outlook: &Outlook) -> anyhow::Result<()> {
+fn repairs_are_done(truth: &GroundTruth, achievable: &AchievableState) -> anyhow::Result<()> {
     let servers = truth.committed.servers();
     for server in truth.cluster.servers() {
         let row = server.id().and_then(|id| servers.get(&id));
         let is_serving = row.is_some_and(|row| row.is_serving() && row.doubt.is_none() && row.recount.is_none());
         ensure!(is_serving && server.is_running(), "{} is not serving: {row:?}", server.machine.name);
     }
-    for (blob, extent) in &outlook.repairable {
+    for (blob, extent) in &achievable.repairable {
         let fit = extent.replicas.iter().filter(|replica| {
             let server = &servers[&replica.server_id];
             server.counts(replica) && server.state == ServerState::Up
         });
         let good = fit.map(|replica| truth.locate_replica(extent, replica)).filter(|copy| is_in_place(truth, *copy));
-        let spread = Spread::of(&truth.cluster.scenario, good.map(|copy| copy.host));
-        if !spread.reaches(outlook.spread) || (outlook.can_finish && extent.replicas.len() > outlook.spread.disks) {
-            let fates: Vec<_> = truth.ledger.of_blob(*blob).map(|(copy, fate)| format!("{copy}: {fate:?}")).collect();
-            bail!("blob {blob} has {spread:?} instead of {:?}; {:?}; {fates:?}", outlook.spread, extent.replicas);
+        let spread = PhysicalSpread::of(&truth.cluster.scenario, good.map(|copy| copy.host));
+        if !spread.reaches(achievable.spread)
+            || (achievable.can_finish && extent.replicas.len() > achievable.spread.disks)
+        {
+            let statuses: Vec<_> =
+                truth.ledger.of_blob(*blob).map(|(copy, status)| format!("{copy}: {status:?}")).collect();
+            bail!("blob {blob} has {spread:?} instead of {:?}; {:?}; {statuses:?}", achievable.spread, extent.replicas);
         }
     }
-    let work = readable(query::upkeep(truth.committed.rows()));
+    let work = readable(query::backlog(truth.committed.rows()));
     let is_idle = work.pending() == 0 && work.to_move == 0 && work.sweeps.iter().all(|(_, sweep)| sweep.resting);
-    ensure!(is_idle || !outlook.can_finish || outlook.is_held, "work is pending: {work:?}");
+    ensure!(is_idle || !achievable.can_finish || achievable.is_held, "work is pending: {work:?}");
     Ok(())
 }
 
-/// Whether a copy is good, or is on its disk although a replacement had begun: that failed, or was erased before the older
-/// copy's segment became readable again.
-fn is_in_place(truth: &Truth, copy: CopyOn) -> bool {
-    let was_replaced = matches!(truth.ledger.condition(copy), Some(Condition::BeingReplaced | Condition::Missing));
+/// Whether a copy is good, or is on its disk although a replacement had begun: that failed, or was erased before the
+/// older copy's segment became readable again.
+fn is_in_place(truth: &GroundTruth, copy: HostedCopy) -> bool {
+    let was_replaced =
+        matches!(truth.ledger.condition(copy), Some(CopyCondition::BeingReplaced | CopyCondition::Missing));
     let Some(machine) = truth.machine(copy.host).filter(|_| was_replaced) else { return truth.is_good(copy) };
     let found = disks::current(&machine, Some(copy.blob)).copies;
     found.iter().any(|found| found.is_intact && found.copy_id == Some(copy.copy))
 }
 
-fn garbage_rows_are_gone(truth: &Truth, awaited: Awaited) -> anyhow::Result<()> {
+fn garbage_rows_are_gone(truth: &GroundTruth, goal: SettleGoal) -> anyhow::Result<()> {
     let servers = truth.committed.servers();
     // The garbage of a server that is down waits for its return or its removal.
     let is_waiting = |id| servers.get(&id).is_some_and(|server| !server.is_serving());
     let mut rows = readable(simulation::garbage(truth.committed.rows()));
-    rows.retain(|(_, row)| awaited == Awaited::GarbageRows || row.deleted_at.is_none());
-    let topology = Topology::of(truth);
-    let is_kept = |copy: CopyOn| truth.committed.record(copy.blob).is_some_and(|it| topology.needs(&it, copy.host));
+    rows.retain(|(_, row)| goal == SettleGoal::GarbageRows || row.deleted_at.is_none());
+    let topology = PhysicalTopology::of(truth);
+    let is_kept = |copy: HostedCopy| truth.committed.record(copy.blob).is_some_and(|it| topology.needs(&it, copy.host));
     rows.retain(|(copy, row)| !is_kept(truth.locate(*copy)) && row.replaced.is_none());
     if let Some((copy, row)) = rows.iter().find(|(copy, _)| !is_waiting(copy.server_id)) {
         bail!("{} are left, such as {}: {row:?}", rows.len(), truth.locate(*copy));
@@ -217,8 +225,8 @@ fn garbage_rows_are_gone(truth: &Truth, awaited: Awaited) -> anyhow::Result<()> 
 }
 
 /// The blobs that a machine is allowed to hold. An unrecorded copy of a blob that lacks copies is kept for adoption.
-fn allowed_blobs(truth: &Truth, server: &Server) -> BTreeSet<BlobId> {
-    let (copies, topology) = (truth.committed.copies(), Topology::of(truth));
+fn allowed_blobs(truth: &GroundTruth, server: &SimFileServer) -> BTreeSet<BlobId> {
+    let (copies, topology) = (truth.committed.copies(), PhysicalTopology::of(truth));
     let is_allowed = |extent: &Extent| {
         truth.recorded(extent).any(|copy| copy.host == server.machine.address)
             || truth.good_copies(extent).len() < copies
@@ -229,7 +237,7 @@ fn allowed_blobs(truth: &Truth, server: &Server) -> BTreeSet<BlobId> {
 }
 
 /// The blobs that compaction has replaced, and that a server keeps for days because a backup of the index names them.
-fn retained_blobs(truth: &Truth, server: &Server) -> Vec<BlobId> {
+fn retained_blobs(truth: &GroundTruth, server: &SimFileServer) -> Vec<BlobId> {
     let mut rows = readable(simulation::garbage(truth.committed.rows()));
     rows.retain(|(copy, row)| {
         Some(copy.server_id) == server.id() && row.replaced.is_some() && row.deleted_at.is_none()
@@ -238,7 +246,7 @@ fn retained_blobs(truth: &Truth, server: &Server) -> Vec<BlobId> {
 }
 
 /// The cheap part of [`disk_matches`].
-fn unrecorded_copies_are_erased(truth: &Truth) -> anyhow::Result<()> {
+fn unrecorded_copies_are_erased(truth: &GroundTruth) -> anyhow::Result<()> {
     for server in truth.cluster.servers() {
         let allowed = allowed_blobs(truth, &server);
         let promised = truth.ledger.promised_on(server.machine.address);
@@ -250,7 +258,7 @@ fn unrecorded_copies_are_erased(truth: &Truth) -> anyhow::Result<()> {
 }
 
 /// Compares a file server's disk with the records, and with its own totals.
-fn disk_matches(truth: &Truth, outlook: &Outlook, server: &Server) -> anyhow::Result<()> {
+fn disk_matches(truth: &GroundTruth, achievable: &AchievableState, server: &SimFileServer) -> anyhow::Result<()> {
     let (machine, name) = (&server.machine, &server.machine.name);
     let listed = disks::listed(machine).with_context(|| name.clone())?;
     let allowed = allowed_blobs(truth, server);
@@ -268,20 +276,20 @@ fn disk_matches(truth: &Truth, outlook: &Outlook, server: &Server) -> anyhow::Re
     {
         bail!("{name} keeps the empty segment {}", segment.path.display());
     }
-    if outlook.can_finish && retained_blobs(truth, server).is_empty() {
+    if achievable.can_finish && retained_blobs(truth, server).is_empty() {
         totals_match(truth, server, listed.len())?;
     }
     Ok(())
 }
 
-fn totals_match(truth: &Truth, server: &Server, copies_on_disk: usize) -> anyhow::Result<()> {
+fn totals_match(truth: &GroundTruth, server: &SimFileServer, copies_on_disk: usize) -> anyhow::Result<()> {
     let name = &server.machine.name;
     let is_here = |extent: &Extent| truth.recorded(extent).any(|copy| copy.host == server.machine.address);
     let bytes: u64 = truth.committed.live_extents().into_values().filter(is_here).map(|extent| extent.size).sum();
     let expected = Some((bytes, copies_on_disk as u64));
     let own = server.totals();
     let recorded = server.id().and_then(|id| truth.committed.servers().remove(&id)).map(|row| (row.bytes, row.named()));
-    world::count(Group::Check, "totals");
+    world::count(CounterGroup::Check, "totals");
     ensure!(own == expected, "{name} counts {own:?} bytes and copies, but holds {expected:?}");
     ensure!(
         recorded == expected,
@@ -290,7 +298,7 @@ fn totals_match(truth: &Truth, server: &Server, copies_on_disk: usize) -> anyhow
     Ok(())
 }
 
-async fn leader_reports_health(cluster: &Cluster) -> anyhow::Result<()> {
+async fn leader_reports_health(cluster: &SimCluster) -> anyhow::Result<()> {
     let leader = cluster.leader().context("there is no leader")?;
     let report = health::current_report(&leader).await.context("the leader has no current report")?;
     ensure!(report.level == HealthLevel::Healthy, "{} reports {report:?}", leader.machine.name);
@@ -298,8 +306,8 @@ async fn leader_reports_health(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 /// Whether a record relies on a corrupt copy. Nothing but a read finds it, and the regular scrub may be a week away.
-fn has_unnoticed_corruption(truth: &Truth) -> bool {
-    let is_corrupt = |copy: CopyOn| truth.ledger.condition(copy) == Some(Condition::Corrupt);
+fn has_unnoticed_corruption(truth: &GroundTruth) -> bool {
+    let is_corrupt = |copy: HostedCopy| truth.ledger.condition(copy) == Some(CopyCondition::Corrupt);
     truth.ledger.all().any(|(copy, _)| is_corrupt(copy))
         && truth.committed.live_extents().values().any(|extent| {
             extent.replicas.iter().any(|replica| !replica.damaged && is_corrupt(truth.locate_replica(extent, replica)))

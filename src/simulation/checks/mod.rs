@@ -37,17 +37,18 @@ use fastrand::Rng;
 use tokio::task::JoinHandle;
 
 pub(crate) use self::health::expect_report_of_unreadable_files;
-use self::ledger::Condition;
+use self::ledger::CopyCondition;
 pub(crate) use self::restored::restored_cluster_heals;
 pub(crate) use self::truth::is_checking;
-use self::truth::{Truth, with_truth};
-use crate::cluster::{Cluster, Node};
-use crate::machine::{self, Machine};
+use self::truth::{GroundTruth, with_truth};
+use crate::cluster::{SimCluster, SimNode};
+use crate::machine::{self, SimMachine};
 use crate::world;
 use ringmaster_consensus::simulation::{self as consensus, Applied, LogPromise};
 use ringmaster_domain::{BlobId, ReadStore};
 use ringmaster_fileserver::simulation::{
-    Confirmed, CopyOnDisk, Erased, FileReliedOn, InventoryRound, LossReported, SegmentUnlinked, Stored,
+    CopyConfirmedEvent, CopyErasedEvent, CopyOnDisk, CopyStoredEvent, FileReliedOn, InventoryRound, LossReported,
+    SegmentUnlinked,
 };
 
 /// The counters of the checks that a long run must reach.
@@ -80,15 +81,15 @@ pub(crate) const EXPECTED: &[&str] = &[
 ];
 
 /// The checks of the run on this thread. They end when this is dropped.
-pub(crate) struct Checks {
-    cluster: Arc<Cluster>,
+pub(crate) struct ClusterChecks {
+    cluster: Arc<SimCluster>,
     sampling: JoinHandle<()>,
 }
 
-impl Checks {
+impl ClusterChecks {
     /// Must be called before any server has run.
-    pub(crate) fn start(cluster: &Arc<Cluster>, mut random: Rng) -> Arc<Self> {
-        truth::install(Some(Truth::new(Arc::clone(cluster), random.fork())));
+    pub(crate) fn start(cluster: &Arc<SimCluster>, mut random: Rng) -> Arc<Self> {
+        truth::install(Some(GroundTruth::new(Arc::clone(cluster), random.fork())));
         let sampling = tokio::spawn(sample(Arc::clone(cluster), random));
         Arc::new(Self { cluster: Arc::clone(cluster), sampling })
     }
@@ -103,7 +104,7 @@ impl Checks {
     }
 }
 
-impl Drop for Checks {
+impl Drop for ClusterChecks {
     fn drop(&mut self) {
         self.sampling.abort();
         truth::install(None);
@@ -111,7 +112,7 @@ impl Drop for Checks {
 }
 
 /// Runs the checks that no event triggers.
-async fn sample(cluster: Arc<Cluster>, mut random: Rng) {
+async fn sample(cluster: Arc<SimCluster>, mut random: Rng) {
     loop {
         tokio::time::sleep(world::millis(&mut random, 200..=1800)).await;
         if let Some(server) = random.choice(cluster.servers()).filter(|_| random.bool()) {
@@ -123,7 +124,8 @@ async fn sample(cluster: Arc<Cluster>, mut random: Rng) {
     }
 }
 
-/// Handles an event of the production code. A process that has ended no longer reaches its disk, so its events are void.
+/// Handles an event of the production code. A process that has ended no longer reaches its disk, so its events are
+/// void.
 pub(crate) fn observe(event: &dyn Any) {
     let Some(machine) = machine::executing().filter(|machine| machine.process().is_some()) else { return };
     truth::while_observing(|truth| {
@@ -131,13 +133,13 @@ pub(crate) fn observe(event: &dyn Any) {
             replicas::state_changed(truth, &machine, applied);
         } else if let Some(promise) = event.downcast_ref::<LogPromise>() {
             replicas::check_promise(truth, &machine, promise);
-        } else if let Some(stored) = event.downcast_ref::<Stored>() {
+        } else if let Some(stored) = event.downcast_ref::<CopyStoredEvent>() {
             durability::stored(truth, &machine, stored);
-        } else if let Some(confirmed) = event.downcast_ref::<Confirmed>() {
+        } else if let Some(confirmed) = event.downcast_ref::<CopyConfirmedEvent>() {
             durability::confirmed(truth, &machine, confirmed);
         } else if let Some(file) = event.downcast_ref::<FileReliedOn>() {
             durability::file_relied_on(&machine, file);
-        } else if let Some(erased) = event.downcast_ref::<Erased>() {
+        } else if let Some(erased) = event.downcast_ref::<CopyErasedEvent>() {
             erasures::erased(truth, &machine, erased);
         } else if let Some(unlinked) = event.downcast_ref::<SegmentUnlinked>() {
             durability::segment_unlinked(truth, &machine, unlinked);
@@ -151,7 +153,8 @@ pub(crate) fn observe(event: &dyn Any) {
     });
 }
 
-/// Reads the newest committed state. It is independent of the nodes, so it is available while they are down or corrupted.
+/// Reads the newest committed state. It is independent of the nodes, so it is available while they are down or
+/// corrupted.
 pub(crate) fn with_committed<T>(query: impl FnOnce(&dyn ReadStore) -> T) -> T {
     truth::read_truth(|truth| query(truth.committed.rows()))
 }
@@ -167,19 +170,19 @@ pub(crate) fn id_floors() -> BTreeMap<u64, Duration> {
 }
 
 /// Whether a running node's state differs from the committed one.
-pub(crate) fn has_wrong_state(node: &Node) -> bool {
+pub(crate) fn has_wrong_state(node: &SimNode) -> bool {
     let differs = |state| truth::read_truth(|truth| replicas::difference(truth, &state).is_some());
     node.inspect(|directory| differs(consensus::state(directory.handle()))) == Some(true)
 }
 
 /// The copies on a file server's disk, whether it runs or not. Packed copies that were deleted may be among them.
-pub(crate) fn copies_on(machine: &Machine) -> Vec<CopyOnDisk> {
+pub(crate) fn copies_on(machine: &SimMachine) -> Vec<CopyOnDisk> {
     disks::current(machine, None).copies
 }
 
-/// Whether the guarantees still hold if the copies of `blobs` on this file server are destroyed now. `None` stands for its
-/// whole disk.
-pub(crate) fn may_destroy(machine: &Machine, blobs: Option<&[BlobId]>) -> bool {
+/// Whether the guarantees still hold if the copies of `blobs` on this file server are destroyed now. `None` stands for
+/// its whole disk.
+pub(crate) fn may_destroy(machine: &SimMachine, blobs: Option<&[BlobId]>) -> bool {
     truth::read_truth(|truth| tolerance::may_destroy(truth, machine, blobs))
 }
 
@@ -190,16 +193,16 @@ pub(crate) fn blobs_only_on(disks: &[IpAddr]) -> Vec<BlobId> {
 
 /// Records a fault that has just removed, replaced or restored files of a file server. Any other loss of a copy fails a
 /// check.
-pub(crate) fn disk_changed(machine: &Machine) {
-    with_truth(|truth| durability::book_fault(truth, machine, Condition::Missing));
+pub(crate) fn disk_changed(machine: &SimMachine) {
+    with_truth(|truth| durability::record_fault(truth, machine, CopyCondition::Missing));
 }
 
 /// As [`disk_changed`], for damage that only reading the copies reveals.
-pub(crate) fn disk_corrupted(machine: &Machine) {
-    with_truth(|truth| durability::book_fault(truth, machine, Condition::Corrupt));
+pub(crate) fn disk_corrupted(machine: &SimMachine) {
+    with_truth(|truth| durability::record_fault(truth, machine, CopyCondition::Corrupt));
 }
 
 /// Checks the cluster's report that this file server is drained and can be switched off.
-pub(crate) fn switching_off(machine: &Machine) {
+pub(crate) fn switching_off(machine: &SimMachine) {
     truth::read_truth(|truth| health::check_drained(truth, machine));
 }

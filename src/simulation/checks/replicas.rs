@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 
-use super::committed::{self, Transition, readable};
-use super::truth::Truth;
+use super::committed::{self, StateTransition, readable};
+use super::truth::GroundTruth;
 use super::{durability, spread};
-use crate::machine::Machine;
-use crate::world::{self, Group};
-use ringmaster_consensus::simulation::{Applied, AppliedEntry, LogPromise, State};
+use crate::machine::SimMachine;
+use crate::world::{self, CounterGroup};
+use ringmaster_consensus::simulation::{Applied, AppliedEntry, LogPromise, ObservedState};
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::{check, recovery};
 
@@ -20,16 +20,16 @@ const CHECKED_PROMISES: u32 = 4;
 /// The maximum number of rows that a failure lists.
 const SHOWN_ROWS: usize = 4;
 
-pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries, state }: &Applied) {
+pub(super) fn state_changed(truth: &mut GroundTruth, node: &SimMachine, Applied { entries, state }: &Applied) {
     truth.follow_rewind();
     truth.identify_drives();
     if entries.is_empty() {
         // A node may find out only after opening its state that it is damaged, so the comparison waits for a write.
         truth.uncompared.insert(node.address);
-        if state.has_damaged_block() && !truth.cluster.excuses.had_damaged_block(&node.name) {
+        if state.has_damaged_block() && !truth.cluster.waivers.had_damaged_block(&node.name) {
             world::fail("damaged block spreads", format_args!("{} has installed it", node.name));
         }
-        if truth.cluster.excuses.divergence().is_some() {
+        if truth.cluster.waivers.divergence().is_some() {
             truth.tainted.insert(node.address);
             follow_damage(truth, node, state);
         }
@@ -52,7 +52,7 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
     if Some(index) > truth.committed.index() {
         // The index was rewound, or the process that applied the missing entries ended before it could report them.
         let Ok(rows) = state.rows() else { return };
-        world::count(Group::Check, "state adopted");
+        world::count(CounterGroup::Check, "state adopted");
         let transition = truth.committed.adopt(index, &rows);
         check_transition(truth, &transition);
         check_invariants(truth);
@@ -65,14 +65,14 @@ pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries
 }
 
 /// Checks that snapshots do not carry lost rows to every node, after which no comparison could reveal the loss.
-fn follow_damage(truth: &mut Truth, node: &Machine, state: &State) {
+fn follow_damage(truth: &mut GroundTruth, node: &SimMachine, state: &ObservedState) {
     if state.applied_index().is_none() {
         return;
     }
     let is_wrong = difference(truth, state).is_some();
     truth.opened_wrong.insert(node.address, is_wrong);
-    let is_damaged = |machine: &Machine| {
-        let was_hit = truth.cluster.excuses.diverged(&machine.name).is_some();
+    let is_damaged = |machine: &SimMachine| {
+        let was_hit = truth.cluster.waivers.diverged(&machine.name).is_some();
         truth.opened_wrong.get(&machine.address).copied().unwrap_or(was_hit)
     };
     if truth.cluster.nodes().iter().all(|node| is_damaged(&node.machine)) {
@@ -80,7 +80,7 @@ fn follow_damage(truth: &mut Truth, node: &Machine, state: &State) {
     }
 }
 
-fn applied(truth: &mut Truth, node: &Machine, entry: &AppliedEntry) {
+fn applied(truth: &mut GroundTruth, node: &SimMachine, entry: &AppliedEntry) {
     if entry.index == truth.committed.next_index() {
         let transition = truth.committed.apply(entry);
         check_transition(truth, &transition);
@@ -91,7 +91,7 @@ fn applied(truth: &mut Truth, node: &Machine, entry: &AppliedEntry) {
             check_invariants(truth);
         }
     } else if let Some(first) = truth.committed.entry(entry.index) {
-        world::count(Group::Check, "entry applied again");
+        world::count(CounterGroup::Check, "entry applied again");
         if first != entry {
             let (name, AppliedEntry { index, term, .. }) = (&node.name, entry);
             let message =
@@ -101,7 +101,7 @@ fn applied(truth: &mut Truth, node: &Machine, entry: &AppliedEntry) {
     }
 }
 
-fn check_transition(truth: &mut Truth, transition: &Transition) {
+fn check_transition(truth: &mut GroundTruth, transition: &StateTransition) {
     for copy in &transition.named {
         durability::named(truth, truth.locate(*copy));
     }
@@ -114,14 +114,14 @@ fn check_transition(truth: &mut Truth, transition: &Transition) {
 }
 
 /// Safe mode needs an operator, so it must not report a fault that has not happened.
-fn check_safe_mode(truth: &Truth, transition: &Transition) {
+fn check_safe_mode(truth: &GroundTruth, transition: &StateTransition) {
     if !transition.entered_safe_mode {
         return;
     }
     for cause in readable(safe_mode::causes(truth.committed.rows())) {
         note!("checks", "safe mode is on: {}", cause.detail);
         let is_justified = match cause.reason {
-            SafeModeReason::ReplicasDisagree => truth.cluster.excuses.has_index_damage(),
+            SafeModeReason::ReplicasDisagree => truth.cluster.waivers.has_index_damage(),
             reason => !reason.is_rewind() || truth.abandoned.is_some(),
         };
         if !is_justified {
@@ -131,29 +131,29 @@ fn check_safe_mode(truth: &Truth, transition: &Transition) {
 }
 
 /// A power cut seldom falls into the short time for which a missing sync of a vote or a truncation matters.
-pub(super) fn check_promise(truth: &mut Truth, node: &Machine, promise: &LogPromise) {
+pub(super) fn check_promise(truth: &mut GroundTruth, node: &SimMachine, promise: &LogPromise) {
     // A recovery is too rare for a sample.
-    if !truth.cluster.excuses.rewinds().is_empty() || truth.random.u32(..CHECKED_PROMISES) == 0 {
-        world::count(Group::Check, "Raft log is durable");
+    if !truth.cluster.waivers.rewinds().is_empty() || truth.random.u32(..CHECKED_PROMISES) == 0 {
+        world::count(CounterGroup::Check, "Raft log is durable");
         if !node.disk.durable_copy().inspect(|| promise.is_kept()) {
             world::fail("Raft log is not durable", format_args!("{}: {promise:?}", node.name));
         }
     }
 }
 
-pub(super) fn check_invariants(truth: &Truth) {
-    world::count(Group::Check, "invariants");
+pub(super) fn check_invariants(truth: &GroundTruth) {
+    world::count(CounterGroup::Check, "invariants");
     if let Some(violation) = readable(check(truth.committed.rows())).first() {
         world::fail("invariant violated", format_args!("{}: {}", violation.invariant, violation.detail));
     }
 }
 
 /// How a node's state differs from the committed one at the same index, if it does.
-pub(super) fn difference(truth: &Truth, state: &State) -> Option<String> {
+pub(super) fn difference(truth: &GroundTruth, state: &ObservedState) -> Option<String> {
     let index = state.applied_index()?;
     let expected = truth.committed.digest_at(index)?;
     let digest = state.read(committed::digest).ok()?;
-    world::count(Group::Check, "replica compared");
+    world::count(CounterGroup::Check, "replica compared");
     if digest == expected {
         return None;
     }

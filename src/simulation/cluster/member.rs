@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
-use super::node::Node;
-use super::server::Server;
-use crate::machine::Machine;
+use super::node::SimNode;
+use super::server::SimFileServer;
+use crate::machine::SimMachine;
 
 #[derive(Clone)]
-pub(crate) enum Member {
-    Node(Arc<Node>),
-    Server(Arc<Server>),
+pub(crate) enum SimMember {
+    Node(Arc<SimNode>),
+    Server(Arc<SimFileServer>),
 }
 
 macro_rules! either {
     ($member:expr, $program:ident => $call:expr) => {
         match $member {
-            Member::Node($program) => $call,
-            Member::Server($program) => $call,
+            SimMember::Node($program) => $call,
+            SimMember::Server($program) => $call,
         }
     };
 }
 
-impl Member {
+impl SimMember {
     /// The machine that the member's process runs on. The file servers on the drives of one machine share it.
-    pub(crate) fn machine(&self) -> &Arc<Machine> {
+    pub(crate) fn machine(&self) -> &Arc<SimMachine> {
         match self {
             Self::Node(node) => &node.machine,
             Self::Server(server) => server.chassis(),
@@ -31,11 +31,11 @@ impl Member {
     }
 
     /// The drive that holds the member's data, or else its machine.
-    pub(crate) fn drive(&self) -> &Arc<Machine> {
+    pub(crate) fn drive(&self) -> &Arc<SimMachine> {
         either!(self, program => &program.machine)
     }
 
-    pub(crate) fn is_on(&self, machine: &Machine) -> bool {
+    pub(crate) fn is_on(&self, machine: &SimMachine) -> bool {
         [self.machine().address, self.drive().address].contains(&machine.address)
     }
 
@@ -54,14 +54,14 @@ impl Member {
     }
 }
 
-impl From<&Arc<Node>> for Member {
-    fn from(node: &Arc<Node>) -> Self {
+impl From<&Arc<SimNode>> for SimMember {
+    fn from(node: &Arc<SimNode>) -> Self {
         Self::Node(Arc::clone(node))
     }
 }
 
-impl From<&Arc<Server>> for Member {
-    fn from(server: &Arc<Server>) -> Self {
+impl From<&Arc<SimFileServer>> for SimMember {
+    fn from(server: &Arc<SimFileServer>) -> Self {
         Self::Server(Arc::clone(server))
     }
 }

@@ -2,11 +2,11 @@
 //!
 //! This module starts and stops programs. It does not decide when, and does not restart one that has exited.
 
-mod excuses;
 mod member;
 mod node;
 mod program;
 mod server;
+mod waivers;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -16,18 +16,18 @@ use anyhow::Context as _;
 use fastrand::Rng;
 use parking_lot::Mutex;
 
-use self::excuses::Excuses;
-pub(crate) use self::member::Member;
-pub(crate) use self::node::{Node, RESERVE_BYTES};
-pub(crate) use self::server::Server;
-use self::server::ServerConfig;
-use crate::machine::{Machine, Process};
-use crate::network::Network;
+pub(crate) use self::member::SimMember;
+pub(crate) use self::node::{RESERVE_BYTES, SimNode};
+pub(crate) use self::server::SimFileServer;
+use self::server::SimFileServerConfig;
+use self::waivers::GuaranteeWaivers;
+use crate::machine::{SimMachine, SimProcess};
+use crate::network::SimNetwork;
 use crate::scenario::{Scenario, WEEK};
-use ringmaster_client::{ClientError, Directory as Client};
-use ringmaster_protocol::accounts::Signup;
-use ringmaster_protocol::admin::{JoinTokenAsked, PolicyChange};
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_client::{ClientError, DirectoryClient as Client};
+use ringmaster_protocol::accounts::SignupRequest;
+use ringmaster_protocol::admin::{JoinTokenRequest, PolicyChange};
+use ringmaster_protocol::join::SignedJoinToken;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::setup::SetupCode;
 
@@ -37,51 +37,52 @@ pub(crate) const ADMIN: &str = "admin";
 /// The password of every account.
 pub(crate) const PASSWORD: &str = "violet-kayak-drizzle-82";
 
-pub(crate) struct Cluster {
+pub(crate) struct SimCluster {
     pub scenario: Scenario,
-    pub network: Network,
+    pub network: SimNetwork,
     pub secret: ClusterSecret,
-    pub excuses: Excuses,
+    pub waivers: GuaranteeWaivers,
     /// The administrator's process, on a machine that never fails.
-    pub admin: Arc<Process>,
+    pub admin: Arc<SimProcess>,
     admin_token: Mutex<Option<String>>,
-    machines: Mutex<Machines>,
+    machines: Mutex<MachineRegistry>,
 }
 
-struct Machines {
+struct MachineRegistry {
     random: Rng,
     /// Every machine that was ever created, which keeps it alive.
-    all: Vec<Arc<Machine>>,
-    nodes: Vec<Arc<Node>>,
-    servers: Vec<Arc<Server>>,
+    all: Vec<Arc<SimMachine>>,
+    nodes: Vec<Arc<SimNode>>,
+    servers: Vec<Arc<SimFileServer>>,
     last_node: u8,
     last_server: u8,
 }
 
-impl Machines {
-    fn add(&mut self, name: String, subnet: u8, number: u8, network: &Network) -> Arc<Machine> {
-        let machine = Machine::new(name, IpAddr::V4(Ipv4Addr::new(10, 0, subnet, number)), network, self.random.fork());
+impl MachineRegistry {
+    fn add(&mut self, name: String, subnet: u8, number: u8, network: &SimNetwork) -> Arc<SimMachine> {
+        let machine =
+            SimMachine::new(name, IpAddr::V4(Ipv4Addr::new(10, 0, subnet, number)), network, self.random.fork());
         self.all.push(Arc::clone(&machine));
         machine
     }
 
-    fn add_client(&mut self, name: String, network: &Network) -> Arc<Process> {
+    fn add_client(&mut self, name: String, network: &SimNetwork) -> Arc<SimProcess> {
         let number = u8::try_from(self.all.len() + 1).expect("a run has few machines");
         self.add(name, 3, number, network).launch()
     }
 }
 
-impl Cluster {
+impl SimCluster {
     /// Starts the scenario's directory nodes on a network of their own, with no account and no file server.
     pub(crate) fn form(scenario: Scenario, mut random: Rng) -> Arc<Self> {
-        let network = Network::new(random.fork());
+        let network = SimNetwork::new(random.fork());
         let secret = format!("{:032x}{:032x}", random.u128(..), random.u128(..));
         let (all, nodes, servers) = Default::default();
-        let mut machines = Machines { random, all, nodes, servers, last_node: 0, last_server: 0 };
+        let mut machines = MachineRegistry { random, all, nodes, servers, last_node: 0, last_server: 0 };
         let cluster = Arc::new(Self {
             secret: ClusterSecret::parse(&secret).expect("64 hex digits"),
             admin: machines.add_client(ADMIN.to_owned(), &network),
-            excuses: Excuses::default(),
+            waivers: GuaranteeWaivers::default(),
             admin_token: Mutex::default(),
             machines: Mutex::new(machines),
             network,
@@ -98,10 +99,11 @@ impl Cluster {
 
     /// Creates the administrator's account, sets the scenario's policy, and waits until its file servers are admitted.
     pub(crate) async fn set_up(&self) -> anyhow::Result<()> {
-        let is_ready = |node: &Arc<Node>| node.inspect(|node| node.handle().status().ready) == Some(true);
-        until("the nodes are ready", || self.nodes().iter().all(is_ready)).await?;
+        let is_ready = |node: &Arc<SimNode>| node.inspect(|node| node.handle().status().ready) == Some(true);
+        wait_until("the nodes are ready", || self.nodes().iter().all(is_ready)).await?;
         let code = SetupCode::of(&self.secret).to_string();
-        let signup = Signup { username: ADMIN.into(), password: PASSWORD.into(), setup_code: Some(code), invite: None };
+        let signup =
+            SignupRequest { username: ADMIN.into(), password: PASSWORD.into(), setup_code: Some(code), invite: None };
         self.as_admin(|client| async move { client.signup(&signup).await }).await.context("cannot sign up")?;
         self.log_in().await?;
         let policy = policy(&self.scenario);
@@ -109,11 +111,11 @@ impl Cluster {
             .await
             .context("cannot set the policy")?;
         for number in 0..self.scenario.servers {
-            let most = self.scenario.most_disks;
-            let disks = if number == 0 { most } else { self.machines.lock().random.u8(1..=most) };
+            let max_disks = self.scenario.max_disks;
+            let disks = if number == 0 { max_disks } else { self.machines.lock().random.u8(1..=max_disks) };
             self.new_server(self.join_token().await?, disks).start();
         }
-        until("the file servers are admitted", || self.servers().iter().all(|server| server.id().is_some())).await
+        wait_until("the file servers are admitted", || self.servers().iter().all(|server| server.id().is_some())).await
     }
 
     /// Opens the session that [`Self::as_admin`] uses.
@@ -143,33 +145,33 @@ impl Cluster {
         }
     }
 
-    pub(crate) async fn join_token(&self) -> Result<SignedToken, ClientError> {
-        let asked = JoinTokenAsked { ttl_ms: Some(WEEK.as_millis() as u64), replace: None };
-        Ok(self.as_admin(|client| async move { client.join_token(&asked).await }).await?.token)
+    pub(crate) async fn join_token(&self) -> Result<SignedJoinToken, ClientError> {
+        let request = JoinTokenRequest { ttl_ms: Some(WEEK.as_millis() as u64), replace: None };
+        Ok(self.as_admin(|client| async move { client.join_token(&request).await }).await?.token)
     }
 
     /// The nodes that have not been retired, whether they run or not.
-    pub(crate) fn nodes(&self) -> Vec<Arc<Node>> {
+    pub(crate) fn nodes(&self) -> Vec<Arc<SimNode>> {
         self.machines.lock().nodes.clone()
     }
 
     /// The file servers that have not been retired, whether they run or not.
-    pub(crate) fn servers(&self) -> Vec<Arc<Server>> {
+    pub(crate) fn servers(&self) -> Vec<Arc<SimFileServer>> {
         self.machines.lock().servers.clone()
     }
 
     /// The nodes and file servers that have not been retired.
-    pub(crate) fn members(&self) -> Vec<Member> {
+    pub(crate) fn members(&self) -> Vec<SimMember> {
         let machines = self.machines.lock();
-        machines.nodes.iter().map(Member::from).chain(machines.servers.iter().map(Member::from)).collect()
+        machines.nodes.iter().map(SimMember::from).chain(machines.servers.iter().map(SimMember::from)).collect()
     }
 
     /// Every machine, also those of clients and retired ones.
-    pub(crate) fn machines(&self) -> Vec<Arc<Machine>> {
+    pub(crate) fn machines(&self) -> Vec<Arc<SimMachine>> {
         self.machines.lock().all.clone()
     }
 
-    pub(crate) fn is_retired(&self, machine: &Machine) -> bool {
+    pub(crate) fn is_retired(&self, machine: &SimMachine) -> bool {
         !self.members().iter().any(|member| member.is_on(machine))
     }
 
@@ -182,8 +184,8 @@ impl Cluster {
     }
 
     /// The running node that considers itself the leader of the highest term.
-    pub(crate) fn leader(&self) -> Option<Arc<Node>> {
-        let term = |node: &Node| {
+    pub(crate) fn leader(&self) -> Option<Arc<SimNode>> {
+        let term = |node: &SimNode| {
             let status = node.inspect(|directory| directory.handle().status())?;
             (status.leader?.0 == node.id).then_some(status.term)
         };
@@ -192,38 +194,38 @@ impl Cluster {
     }
 
     /// Creates a node with the next id, configured to join the others. It is not started.
-    pub(crate) fn new_node(&self) -> Arc<Node> {
+    pub(crate) fn new_node(&self) -> Arc<SimNode> {
         let mut machines = self.machines.lock();
         machines.last_node += 1;
         let id = machines.last_node;
         let machine = machines.add(format!("node-{id}"), 1, id, &self.network);
         let others = machines.nodes.iter().map(|node| node.member()).collect();
-        let node = Arc::new(Node::new(id.into(), machine, &self.scenario, others, self.secret.text()));
+        let node = Arc::new(SimNode::new(id.into(), machine, &self.scenario, others, self.secret.text()));
         machines.nodes.push(Arc::clone(&node));
         node
     }
 
     /// Creates a machine with a file server on each of its empty disks, and returns the first. It is not started.
-    pub(crate) fn new_server(&self, join_token: SignedToken, disks: u8) -> Arc<Server> {
+    pub(crate) fn new_server(&self, join_token: SignedJoinToken, disks: u8) -> Arc<SimFileServer> {
         let mut machines = self.machines.lock();
         machines.last_server += 1;
         let number = machines.last_server;
         let machine = machines.add(format!("server-{number}"), 2, number, &self.network);
         let directory = machines.nodes.iter().map(|node| node.member().peer.as_str().to_owned()).collect();
-        let config = ServerConfig::new(&self.scenario, machine.address, directory, join_token);
-        let servers = Server::on(machine, config, disks);
+        let config = SimFileServerConfig::new(&self.scenario, machine.address, directory, join_token);
+        let servers = SimFileServer::on(machine, config, disks);
         machines.servers.extend(servers.iter().cloned());
         Arc::clone(&servers[0])
     }
 
     /// Starts a process for a user, on a machine of its own.
-    pub(crate) fn new_client(&self, name: String) -> Arc<Process> {
+    pub(crate) fn new_client(&self, name: String) -> Arc<SimProcess> {
         self.machines.lock().add_client(name, &self.network)
     }
 
     /// Kills the process on a machine, and forgets its node or file server. A drive is ejected, and its machine runs on
     /// while it has another.
-    pub(crate) fn retire(&self, machine: &Machine) {
+    pub(crate) fn retire(&self, machine: &SimMachine) {
         note!(machine.name, "is retired");
         machine.eject();
         machine.kill();
@@ -257,7 +259,7 @@ pub(crate) async fn happens_within(limit: Duration, mut is_done: impl FnMut() ->
 }
 
 /// Waits for a step of the setup, during which there are no faults.
-async fn until(what: &str, is_done: impl Fn() -> bool) -> anyhow::Result<()> {
+async fn wait_until(what: &str, is_done: impl Fn() -> bool) -> anyhow::Result<()> {
     anyhow::ensure!(happens_within(Duration::from_secs(30), is_done).await, "timed out waiting until {what}");
     Ok(())
 }

@@ -11,11 +11,11 @@ use anyhow::{Context as _, anyhow};
 use parking_lot::Mutex;
 
 use super::DATA_DIR;
-use super::program::Program;
-use crate::machine::Machine;
+use super::program::ServerProgram;
+use crate::machine::SimMachine;
 use crate::scenario::Scenario;
-use ringmaster_config::{BaseUrl, DirectoryConfig, Member, MemberUrl};
-use ringmaster_directory::Directory;
+use ringmaster_config::{BaseUrl, DirectoryConfig, InitialMember, MemberUrl};
+use ringmaster_directory::DirectoryServer;
 use ringmaster_platform::fs;
 
 const USERS_PORT: u16 = 3041;
@@ -26,34 +26,34 @@ pub(crate) const RESERVE_BYTES: u64 = 1 << 20;
 const LIFECYCLE_DAY: Duration = Duration::from_millis(500);
 const SECRET_FILE: &str = "/simulated/etc/cluster.secret";
 
-pub(crate) struct Node {
+pub(crate) struct SimNode {
     pub id: u64,
-    program: Program<Directory>,
+    program: ServerProgram<DirectoryServer>,
     /// Read at each start.
     pub config: Mutex<DirectoryConfig>,
     /// The text of the secret file, which is installed where it is missing.
     secret: String,
 }
 
-impl Deref for Node {
-    type Target = Program<Directory>;
+impl Deref for SimNode {
+    type Target = ServerProgram<DirectoryServer>;
 
     fn deref(&self) -> &Self::Target {
         &self.program
     }
 }
 
-impl Node {
+impl SimNode {
     pub(super) fn new(
         id: u64,
-        machine: Arc<Machine>,
+        machine: Arc<SimMachine>,
         scenario: &Scenario,
-        others: Vec<Member>,
+        others: Vec<InitialMember>,
         secret: String,
     ) -> Self {
         let mut config = config(id, machine.address, scenario);
         (config.cluster.members, config.cluster.join) = (others, true);
-        Self { id, program: Program::new(machine), config: Mutex::new(config), secret }
+        Self { id, program: ServerProgram::new(machine), config: Mutex::new(config), secret }
     }
 
     /// For example `http://10.0.1.2:3041`.
@@ -65,9 +65,9 @@ impl Node {
         SocketAddr::new(self.machine.address, S3_PORT)
     }
 
-    pub(crate) fn member(&self) -> Member {
+    pub(crate) fn member(&self) -> InitialMember {
         let at = |port: u16| SocketAddr::new(self.machine.address, port);
-        Member { id: self.id, url: BaseUrl::of(at(USERS_PORT), false), peer: MemberUrl::of(at(PEER_PORT)) }
+        InitialMember { id: self.id, url: BaseUrl::of(at(USERS_PORT), false), peer: MemberUrl::of(at(PEER_PORT)) }
     }
 
     /// The index of the last entry that the node has applied, if it is up.

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::machine::{Machine, Process};
+use crate::machine::{SimMachine, SimProcess};
 
 /// `T` is the handle of the running server.
-pub(crate) struct Program<T> {
-    pub machine: Arc<Machine>,
-    current: Mutex<Arc<Instance<T>>>,
+pub(crate) struct ServerProgram<T> {
+    pub machine: Arc<SimMachine>,
+    current: Mutex<Arc<ProgramInstance<T>>>,
     /// The latest process, until its end has been examined.
-    unexamined: Mutex<Option<Arc<Process>>>,
+    unexamined: Mutex<Option<Arc<SimProcess>>>,
 }
 
 /// One process of the program.
-pub(super) struct Instance<T> {
+pub(super) struct ProgramInstance<T> {
     /// Set while the server is up.
     pub server: Mutex<Option<T>>,
     /// As `SIGTERM`.
@@ -24,36 +24,36 @@ pub(super) struct Instance<T> {
     error: Mutex<Option<String>>,
 }
 
-impl<T> Instance<T> {
+impl<T> ProgramInstance<T> {
     fn new() -> Arc<Self> {
         Arc::new(Self { server: Mutex::new(None), terminate: CancellationToken::new(), error: Mutex::new(None) })
     }
 }
 
 /// Drops the server when its process ends, within that process.
-struct Owner<T>(Arc<Instance<T>>);
+struct InstanceGuard<T>(Arc<ProgramInstance<T>>);
 
-impl<T> Drop for Owner<T> {
+impl<T> Drop for InstanceGuard<T> {
     fn drop(&mut self) {
         let server = self.0.server.lock().take();
         drop(server);
     }
 }
 
-impl<T: Send + 'static> Program<T> {
-    pub(super) fn new(machine: Arc<Machine>) -> Self {
-        Self { machine, current: Mutex::new(Instance::new()), unexamined: Mutex::default() }
+impl<T: Send + 'static> ServerProgram<T> {
+    pub(super) fn new(machine: Arc<SimMachine>) -> Self {
+        Self { machine, current: Mutex::new(ProgramInstance::new()), unexamined: Mutex::default() }
     }
 
     /// Starts a process that runs `main` and then exits. A process that is still running is killed.
-    pub(super) fn launch<F>(&self, main: impl FnOnce(Arc<Instance<T>>) -> F)
+    pub(super) fn launch<F>(&self, main: impl FnOnce(Arc<ProgramInstance<T>>) -> F)
     where
         F: Future<Output = anyhow::Result<()>> + Send + 'static,
     {
         note!(self.machine.name, "starts");
-        let instance = Instance::new();
+        let instance = ProgramInstance::new();
         *self.current.lock() = Arc::clone(&instance);
-        let (main, owner, machine) = (main(Arc::clone(&instance)), Owner(instance), Arc::clone(&self.machine));
+        let (main, guard, machine) = (main(Arc::clone(&instance)), InstanceGuard(instance), Arc::clone(&self.machine));
         let process = self.machine.launch();
         let own = Arc::clone(&process);
         *self.unexamined.lock() = Some(Arc::clone(&process));
@@ -66,7 +66,7 @@ impl<T: Send + 'static> Program<T> {
                 Ok(()) => note!(machine.name, "has stopped"),
                 Err(error) => {
                     note!(machine.name, "exits: {error:#}");
-                    *owner.0.error.lock() = Some(format!("{error:#}"));
+                    *guard.0.error.lock() = Some(format!("{error:#}"));
                 }
             }
             machine.kill();
@@ -85,9 +85,9 @@ impl<T: Send + 'static> Program<T> {
     }
 
     /// Inspects the server if it is up, even while it is paused. The result must not own any of the server's files.
-    pub(crate) fn inspect<R>(&self, look: impl FnOnce(&T) -> R) -> Option<R> {
+    pub(crate) fn inspect<R>(&self, inspect: impl FnOnce(&T) -> R) -> Option<R> {
         let instance = Arc::clone(&self.current.lock());
-        self.machine.process()?.within(|| instance.server.lock().as_ref().map(look))
+        self.machine.process()?.within(|| instance.server.lock().as_ref().map(inspect))
     }
 
     /// Asks the process to stop, and waits until it has ended.

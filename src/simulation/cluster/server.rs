@@ -10,15 +10,15 @@ use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 
 use super::DATA_DIR;
-use super::program::{Instance, Program};
-use crate::machine::Machine;
+use super::program::{ProgramInstance, ServerProgram};
+use crate::machine::SimMachine;
 use crate::scenario::Scenario;
 use crate::world;
-use ringmaster_fileserver::simulation::{self as fileserver, Settings};
-use ringmaster_fileserver::{Disks, FileServer, Scrubbing};
-use ringmaster_listener::Limits;
+use ringmaster_fileserver::simulation::{self as fileserver, FileServerSettings};
+use ringmaster_fileserver::{FileServer, MultiDiskServer, ScrubOptions};
+use ringmaster_listener::ListenerLimits;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::join::SignedJoinToken;
 use ringmaster_types::ServerId;
 
 const PORT: u16 = 3051;
@@ -26,58 +26,63 @@ const PORT: u16 = 3051;
 const POLL: Duration = Duration::from_millis(50);
 
 /// The id under which each machine or drive was last admitted.
-type Ids = Arc<Mutex<BTreeMap<IpAddr, ServerId>>>;
+type AdmittedServerIds = Arc<Mutex<BTreeMap<IpAddr, ServerId>>>;
 
-pub(crate) struct Server {
+pub(crate) struct SimFileServer {
     /// Its drive, or its machine if that has only one disk.
-    pub machine: Arc<Machine>,
-    program: Arc<Program<Running>>,
+    pub machine: Arc<SimMachine>,
+    program: Arc<ServerProgram<FileServerHandle>>,
     /// Read at each start.
-    pub config: Arc<Mutex<ServerConfig>>,
-    ids: Ids,
+    pub config: Arc<Mutex<SimFileServerConfig>>,
+    ids: AdmittedServerIds,
     started_with: Arc<Mutex<Vec<String>>>,
 }
 
-pub(crate) enum Running {
+pub(crate) enum FileServerHandle {
     One(Arc<FileServer>),
-    Several(Arc<Disks>),
+    Several(Arc<MultiDiskServer>),
 }
 
 #[derive(Clone)]
-pub(crate) struct ServerConfig {
+pub(crate) struct SimFileServerConfig {
     /// The peer URLs of directory nodes.
     pub directory: Vec<String>,
-    pub join_token: Option<SignedToken>,
+    pub join_token: Option<SignedJoinToken>,
     pub pack_below: u64,
-    pub scrub: Scrubbing,
+    pub scrub: ScrubOptions,
     zone: String,
 }
 
-impl ServerConfig {
-    pub(super) fn new(scenario: &Scenario, address: IpAddr, directory: Vec<String>, join_token: SignedToken) -> Self {
-        let scrub = Scrubbing { interval: scenario.timers.scrub, max_rate: 64 << 20 };
+impl SimFileServerConfig {
+    pub(super) fn new(
+        scenario: &Scenario,
+        address: IpAddr,
+        directory: Vec<String>,
+        join_token: SignedJoinToken,
+    ) -> Self {
+        let scrub = ScrubOptions { interval: scenario.timers.scrub, max_rate: 64 << 20 };
         let zone = scenario.zone_of(address).map(|zone| format!("zone-{zone}")).unwrap_or_default();
         Self { directory, join_token: Some(join_token), pack_below: scenario.storage.pack_below, scrub, zone }
     }
 }
 
-impl Deref for Server {
-    type Target = Program<Running>;
+impl Deref for SimFileServer {
+    type Target = ServerProgram<FileServerHandle>;
 
     fn deref(&self) -> &Self::Target {
         &self.program
     }
 }
 
-impl Server {
+impl SimFileServer {
     /// Creates one file server for each disk.
-    pub(super) fn on(machine: Arc<Machine>, config: ServerConfig, disks: u8) -> Vec<Arc<Self>> {
+    pub(super) fn on(machine: Arc<SimMachine>, config: SimFileServerConfig, disks: u8) -> Vec<Arc<Self>> {
         let holders: Vec<_> = match disks {
             1 => vec![Arc::clone(&machine)],
             _ => (0..disks).map(|_| machine.add_drive()).collect(),
         };
-        let (program, config) = (Arc::new(Program::new(machine)), Arc::new(Mutex::new(config)));
-        let (ids, started_with) = (Ids::default(), Arc::default());
+        let (program, config) = (Arc::new(ServerProgram::new(machine)), Arc::new(Mutex::new(config)));
+        let (ids, started_with) = (AdmittedServerIds::default(), Arc::default());
         let server = |machine| Self {
             machine,
             program: Arc::clone(&program),
@@ -89,7 +94,7 @@ impl Server {
     }
 
     /// The machine that its process runs on.
-    pub(crate) fn chassis(&self) -> &Arc<Machine> {
+    pub(crate) fn chassis(&self) -> &Arc<SimMachine> {
         &self.program.machine
     }
 
@@ -106,21 +111,23 @@ impl Server {
     /// The bytes and the number of copies, according to the server's own counters.
     pub(crate) fn totals(&self) -> Option<(u64, u64)> {
         self.inspect(|running| match running {
-            Running::One(server) => fileserver::totals(server),
-            Running::Several(disks) => server_on(disks, &self.machine).and_then(|server| fileserver::totals(&server)),
+            FileServerHandle::One(server) => fileserver::totals(server),
+            FileServerHandle::Several(disks) => {
+                server_on(disks, &self.machine).and_then(|server| fileserver::totals(&server))
+            }
         })?
     }
 
     /// Starts the process of its machine.
     pub(crate) fn start(&self) {
-        let ServerConfig { directory, join_token, pack_below, scrub, zone } = self.config.lock().clone();
+        let SimFileServerConfig { directory, join_token, pack_below, scrub, zone } = self.config.lock().clone();
         self.started_with.lock().clone_from(&directory);
         let (address, drives, ids) = (self.chassis().address, self.chassis().drives(), Arc::clone(&self.ids));
         if drives.len() > 1 {
-            world::count(world::Group::Scenario, "file server started with several disks");
+            world::count(world::CounterGroup::Scenario, "file server started with several disks");
         }
         self.launch(|instance| async move {
-            let settings = Settings {
+            let settings = FileServerSettings {
                 port: PORT,
                 data_dir: DATA_DIR.into(),
                 advertise: format!("https://{}", SocketAddr::new(address, PORT)),
@@ -132,7 +139,7 @@ impl Server {
                 capacity: None,
                 pack_below,
                 scrub,
-                limits: Limits::default(),
+                limits: ListenerLimits::default(),
             };
             match drives.is_empty() {
                 true => run_one(settings, address, &instance, &ids).await,
@@ -142,9 +149,14 @@ impl Server {
     }
 }
 
-async fn run_one(settings: Settings, address: IpAddr, instance: &Instance<Running>, ids: &Ids) -> anyhow::Result<()> {
+async fn run_one(
+    settings: FileServerSettings,
+    address: IpAddr,
+    instance: &ProgramInstance<FileServerHandle>,
+    ids: &AdmittedServerIds,
+) -> anyhow::Result<()> {
     let server = Arc::new(fileserver::start(settings).await?);
-    *instance.server.lock() = Some(Running::One(Arc::clone(&server)));
+    *instance.server.lock() = Some(FileServerHandle::One(Arc::clone(&server)));
     let serving = async {
         let (admitted, _) = server.admitted().await?;
         ids.lock().insert(address, admitted);
@@ -157,14 +169,14 @@ async fn run_one(settings: Settings, address: IpAddr, instance: &Instance<Runnin
 }
 
 async fn run_several(
-    settings: Settings,
-    drives: &[Arc<Machine>],
-    instance: &Instance<Running>,
-    ids: &Ids,
+    settings: FileServerSettings,
+    drives: &[Arc<SimMachine>],
+    instance: &ProgramInstance<FileServerHandle>,
+    ids: &AdmittedServerIds,
 ) -> anyhow::Result<()> {
     let data_dirs = drives.iter().map(|drive| drive.mounted(DATA_DIR)).collect();
     let disks = Arc::new(fileserver::start_disks(settings, data_dirs).await?);
-    *instance.server.lock() = Some(Running::Several(Arc::clone(&disks)));
+    *instance.server.lock() = Some(FileServerHandle::Several(Arc::clone(&disks)));
     let mut servers: Vec<Option<Arc<FileServer>>> = vec![None; drives.len()];
     while instance.terminate.run_until_cancelled(tokio::time::sleep(POLL)).await.is_some() {
         for (drive, server) in drives.iter().zip(&mut servers) {
@@ -182,7 +194,7 @@ async fn run_several(
     disks.shutdown().await
 }
 
-fn server_on(disks: &Disks, drive: &Machine) -> Option<Arc<FileServer>> {
+fn server_on(disks: &MultiDiskServer, drive: &SimMachine) -> Option<Arc<FileServer>> {
     let data_dir = drive.mounted(DATA_DIR);
     disks.servers().into_iter().find_map(|(dir, server)| (dir == data_dir).then_some(server))
 }

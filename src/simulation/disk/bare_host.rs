@@ -1,4 +1,5 @@
-//! A process that has only a disk, so that code written against `platform::fs` can run on a disk of the simulator's choice.
+//! A process that has only a disk, so that code written against `platform::fs` can run on a disk of the simulator's
+//! choice.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -6,24 +7,24 @@ use std::time::Duration;
 
 use tokio::task::AbortHandle;
 
-use super::mount::Mount;
+use super::mount::DiskMount;
 use crate::world;
 use ringmaster_platform::clock::Clock;
 use ringmaster_platform::fs;
-use ringmaster_platform::host::{self, Host};
-use ringmaster_platform::network::Network;
+use ringmaster_platform::host::{self, SimulatedHost};
+use ringmaster_platform::network::HostNetwork;
 
-pub(super) fn within<T>(mount: Mount, work: impl FnOnce() -> T) -> T {
+pub(super) fn within<T>(mount: DiskMount, work: impl FnOnce() -> T) -> T {
     let wall_ms = mount.device.state().tree.now.as_millis() as u64;
-    host::within(&(Arc::new(BareHost { mount, wall_ms }) as Arc<dyn Host>), work)
+    host::within(&(Arc::new(BareHost { mount, wall_ms }) as Arc<dyn SimulatedHost>), work)
 }
 
 struct BareHost {
-    mount: Mount,
+    mount: DiskMount,
     wall_ms: u64,
 }
 
-impl Host for BareHost {
+impl SimulatedHost for BareHost {
     fn adopt(&self, task: AbortHandle) {
         task.abort();
     }
@@ -40,11 +41,11 @@ impl Host for BareHost {
         Arc::new(StoppedClock { wall_ms: self.wall_ms })
     }
 
-    fn disk(&self) -> &dyn fs::Disk {
+    fn disk(&self) -> &dyn fs::HostDisk {
         &self.mount
     }
 
-    fn network(&self) -> &dyn Network {
+    fn network(&self) -> &dyn HostNetwork {
         panic!("code that inspects a disk cannot use the network")
     }
 
@@ -52,7 +53,7 @@ impl Host for BareHost {
         "inspection".to_owned()
     }
 
-    fn isolate(self: Arc<Self>, _: &str) -> Arc<dyn Host> {
+    fn isolate(self: Arc<Self>, _: &str) -> Arc<dyn SimulatedHost> {
         self
     }
 

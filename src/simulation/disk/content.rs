@@ -12,13 +12,13 @@ const ZEROS: &Page = &[0; _];
 
 /// Bytes beyond the length are zero.
 #[derive(Clone, Default)]
-pub(super) struct Content {
+pub(super) struct SparseBytes {
     len: u64,
     pages: Arc<BTreeMap<u64, Arc<Page>>>,
 }
 
-/// Splits `length` bytes at `offset` into blocks of `size`. Yields the number of each block, the offset within it, and the
-/// part of the bytes that falls into it.
+/// Splits `length` bytes at `offset` into blocks of `size`. Yields the number of each block, the offset within it, and
+/// the part of the bytes that falls into it.
 pub(super) fn blocks(offset: u64, length: usize, size: u64) -> impl Iterator<Item = (u64, usize, Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {
@@ -29,7 +29,7 @@ pub(super) fn blocks(offset: u64, length: usize, size: u64) -> impl Iterator<Ite
     })
 }
 
-impl Content {
+impl SparseBytes {
     pub(super) fn len(&self) -> u64 {
         self.len
     }

@@ -10,10 +10,10 @@ use fastrand::Rng;
 use parking_lot::{Mutex, MutexGuard};
 use rustix::io::{Errno, Result};
 
-use super::file::Survivors;
-use super::tree::{Ino, Tree};
-use crate::world::{self, Group};
-use ringmaster_platform::fs::Lock;
+use super::file::SurvivingChanges;
+use super::tree::{Ino, InodeTree};
+use crate::world::{self, CounterGroup};
+use ringmaster_platform::fs::FileLockKind;
 use ringmaster_platform::host;
 
 /// Far more than any run writes.
@@ -21,7 +21,7 @@ pub(super) const CAPACITY_BYTES: u64 = 64 << 30;
 
 /// The probability that an operation fails with `EIO`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Errors {
+pub(crate) struct DiskErrorRates {
     /// Opening a file, reading its metadata and listing a directory.
     pub lookup: f64,
     pub read: f64,
@@ -34,7 +34,7 @@ pub(crate) struct Errors {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Class {
+pub(super) enum IoClass {
     Lookup,
     Read,
     Write,
@@ -43,7 +43,7 @@ pub(super) enum Class {
 
 /// On whose behalf an operation runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum User {
+pub(super) enum DiskCaller {
     /// The process with this mount number.
     Process(u64),
     /// The simulator. Its operations never fail by injection and leave no trace, and its changes are durable at once.
@@ -52,37 +52,37 @@ pub(super) enum User {
 
 pub(super) type OnPowerCut = Box<dyn Fn() + Send + Sync>;
 
-pub(super) enum Interruption {
+pub(super) enum DiskInterruption {
     PowerCut,
     Call(Box<dyn FnOnce() + Send>),
 }
 
-pub(super) struct State {
+pub(super) struct SimDeviceState {
     pub name: Arc<str>,
-    pub tree: Tree,
+    pub tree: InodeTree,
     pub random: Rng,
     /// The number of the latest mount.
     pub mounts: u64,
     /// Set while that mount is open.
     pub on_power_cut: Option<OnPowerCut>,
     /// The file locks, each with the number of the open file that holds it.
-    pub locks: Vec<(u64, Ino, Lock)>,
+    pub locks: Vec<(u64, Ino, FileLockKind)>,
     pub opened_files: u64,
     /// The changes and syncs that complete before an interruption.
-    pub countdown: Option<(u64, Interruption)>,
-    pub errors: Errors,
+    pub countdown: Option<(u64, DiskInterruption)>,
+    pub errors: DiskErrorRates,
     /// The bytes that the files may take.
     pub limit_bytes: u64,
     pub is_read_only: bool,
 }
 
-impl State {
+impl SimDeviceState {
     pub(super) fn free_bytes(&self) -> u64 {
         self.limit_bytes.saturating_sub(self.tree.used_bytes())
     }
 
-    pub(super) fn is_mounted_by(&self, user: User) -> bool {
-        user == User::Process(self.mounts) && self.on_power_cut.is_some()
+    pub(super) fn is_mounted_by(&self, user: DiskCaller) -> bool {
+        user == DiskCaller::Process(self.mounts) && self.on_power_cut.is_some()
     }
 
     pub(super) fn unmount(&mut self) -> Option<OnPowerCut> {
@@ -91,22 +91,22 @@ impl State {
     }
 
     /// Draws whether an operation fails with `EIO`.
-    pub(super) fn fails(&mut self, class: Class, path: &Path) -> bool {
+    pub(super) fn fails(&mut self, class: IoClass, path: &Path) -> bool {
         let (probability, name) = match class {
-            Class::Lookup => (self.errors.lookup, "EIO from a lookup"),
-            Class::Read => (self.errors.read, "EIO from a read"),
-            Class::Write => (self.errors.write, "EIO from a write"),
-            Class::Sync => (self.errors.sync, "EIO from a sync"),
+            IoClass::Lookup => (self.errors.lookup, "EIO from a lookup"),
+            IoClass::Read => (self.errors.read, "EIO from a read"),
+            IoClass::Write => (self.errors.write, "EIO from a write"),
+            IoClass::Sync => (self.errors.sync, "EIO from a sync"),
         };
         let fails = probability > 0.0 && path.starts_with(&self.errors.under) && self.random.f64() < probability;
         if fails {
-            world::count(Group::Fault, name);
+            world::count(CounterGroup::Fault, name);
         }
         fails
     }
 
     /// Counts a change or sync, and returns the interruption if it is due.
-    fn count_down(&mut self) -> Option<Interruption> {
+    fn count_down(&mut self) -> Option<DiskInterruption> {
         match self.countdown.take()? {
             (0, interruption) => return Some(interruption),
             (left, interruption) => self.countdown = Some((left - 1, interruption)),
@@ -116,11 +116,11 @@ impl State {
 }
 
 #[derive(Clone)]
-pub(super) struct Device(Arc<Mutex<State>>);
+pub(super) struct SimDevice(Arc<Mutex<SimDeviceState>>);
 
-impl Device {
-    pub(super) fn new(name: Arc<str>, tree: Tree, random: Rng) -> Self {
-        Self(Arc::new(Mutex::new(State {
+impl SimDevice {
+    pub(super) fn new(name: Arc<str>, tree: InodeTree, random: Rng) -> Self {
+        Self(Arc::new(Mutex::new(SimDeviceState {
             name,
             tree,
             random,
@@ -129,23 +129,23 @@ impl Device {
             locks: Vec::new(),
             opened_files: 0,
             countdown: None,
-            errors: Errors::default(),
+            errors: DiskErrorRates::default(),
             limit_bytes: CAPACITY_BYTES,
             is_read_only: false,
         })))
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, SimDeviceState> {
         self.0.lock()
     }
 
     pub(super) fn cut_power(&self) {
         let on_power_cut = {
             let state = &mut *self.state();
-            let [names, data] = [(); 2].map(|()| Survivors::choose(&mut state.random));
+            let [names, data] = [(); 2].map(|()| SurvivingChanges::choose(&mut state.random));
             if state.tree.cut_power(names, data, &mut state.random) {
                 note!(state.name, "keeps of its unsynced changes: names {names:?}, data {data:?}");
-                world::count(Group::Fault, "power cut with unsynced changes");
+                world::count(CounterGroup::Fault, "power cut with unsynced changes");
             }
             state.countdown = None;
             state.unmount()
@@ -155,16 +155,17 @@ impl Device {
         }
     }
 
-    /// Runs one system call. `what` describes it for the timeline. A sync draws its own `EIO`, because that has an effect.
+    /// Runs one system call. `what` describes it for the timeline. A sync draws its own `EIO`, because that has an
+    /// effect.
     pub(super) fn call<T>(
         &self,
-        user: User,
-        class: Class,
+        user: DiskCaller,
+        class: IoClass,
         (what, path): (fmt::Arguments<'_>, &Path),
-        operation: impl FnOnce(&mut State) -> Result<T>,
+        operation: impl FnOnce(&mut SimDeviceState) -> Result<T>,
     ) -> io::Result<T> {
         let mut state = self.state();
-        if user == User::Outside {
+        if user == DiskCaller::Outside {
             let first = state.tree.unsynced_names();
             let result = operation(&mut state);
             state.tree.sync_names_from(first);
@@ -173,16 +174,16 @@ impl Device {
         if !state.is_mounted_by(user) {
             return Err(Errno::IO.into());
         }
-        let is_change = matches!(class, Class::Write | Class::Sync);
+        let is_change = matches!(class, IoClass::Write | IoClass::Sync);
         if is_change && let Some(host) = host::current() {
             state.tree.now = state.tree.now.max(Duration::from_millis(host.clock().wall_ms()));
         }
         let interruption = if is_change { state.count_down() } else { None };
         let result = if interruption.is_some() && state.random.bool() {
             Err(Errno::IO)
-        } else if class == Class::Write && state.is_read_only {
+        } else if class == IoClass::Write && state.is_read_only {
             Err(Errno::ROFS)
-        } else if class != Class::Sync && state.fails(class, path) {
+        } else if class != IoClass::Sync && state.fails(class, path) {
             Err(Errno::IO)
         } else {
             operation(&mut state)
@@ -199,8 +200,8 @@ impl Device {
         drop(state);
         match interruption {
             None => return Ok(result?),
-            Some(Interruption::PowerCut) => self.cut_power(),
-            Some(Interruption::Call(end_process)) => end_process(),
+            Some(DiskInterruption::PowerCut) => self.cut_power(),
+            Some(DiskInterruption::Call(end_process)) => end_process(),
         }
         Err(Errno::IO.into())
     }

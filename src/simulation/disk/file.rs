@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 
-use super::content::{Content, PAGE_BYTES, blocks};
+use super::content::{PAGE_BYTES, SparseBytes, blocks};
 
 /// The unit that a disk writes atomically.
 pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// Which of the unsynced changes reach the medium before the power fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Survivors {
+pub(super) enum SurvivingChanges {
     None,
     All,
     /// The changes up to some moment, separately for each file and for the names.
@@ -20,20 +20,20 @@ pub(super) enum Survivors {
     Subset,
 }
 
-impl Survivors {
+impl SurvivingChanges {
     pub(super) fn choose(random: &mut Rng) -> Self {
         [Self::None, Self::None, Self::All, Self::Prefix, Self::Subset, Self::Subset][random.usize(..6)]
     }
 }
 
 #[derive(Clone)]
-enum Change {
+enum UnsyncedChange {
     Write { offset: u64, bytes: Arc<[u8]> },
     SetLen(u64),
 }
 
-impl Change {
-    fn apply(&self, content: &mut Content) {
+impl UnsyncedChange {
+    fn apply(&self, content: &mut SparseBytes) {
         match self {
             Self::Write { offset, bytes } => content.write(bytes, *offset),
             Self::SetLen(len) => content.set_len(*len),
@@ -42,17 +42,17 @@ impl Change {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct File {
-    cached: Content,
-    durable: Content,
-    unsynced: Vec<Change>,
+pub(super) struct SimFile {
+    cached: SparseBytes,
+    durable: SparseBytes,
+    unsynced: Vec<UnsyncedChange>,
     /// A sync has failed, so `cached` has bytes that no later sync writes.
     has_forgotten_writes: bool,
     /// The end of the space reserved by `fallocate`.
     preallocated: u64,
 }
 
-impl File {
+impl SimFile {
     pub(super) fn len(&self) -> u64 {
         self.cached.len()
     }
@@ -88,7 +88,7 @@ impl File {
 
     pub(super) fn write(&mut self, bytes: &[u8], offset: u64) {
         self.cached.write(bytes, offset);
-        self.unsynced.push(Change::Write { offset, bytes: bytes.into() });
+        self.unsynced.push(UnsyncedChange::Write { offset, bytes: bytes.into() });
     }
 
     pub(super) fn set_len(&mut self, len: u64) {
@@ -97,7 +97,7 @@ impl File {
         }
         if len != self.len() {
             self.cached.set_len(len);
-            self.unsynced.push(Change::SetLen(len));
+            self.unsynced.push(UnsyncedChange::SetLen(len));
         }
     }
 
@@ -113,9 +113,9 @@ impl File {
     /// As Linux does after a failed write-back: the dirty pages become clean, whether or not they reached the medium.
     pub(super) fn fail_sync(&mut self, random: &mut Rng) {
         if !self.unsynced.is_empty() {
-            let truncations = self.unsynced.iter().filter(|change| matches!(change, Change::SetLen(_)));
-            let lengths = truncations.cloned().chain([Change::SetLen(self.len())]).collect();
-            self.write_back(Survivors::choose(random), random);
+            let truncations = self.unsynced.iter().filter(|change| matches!(change, UnsyncedChange::SetLen(_)));
+            let lengths = truncations.cloned().chain([UnsyncedChange::SetLen(self.len())]).collect();
+            self.write_back(SurvivingChanges::choose(random), random);
             self.unsynced = lengths;
             self.has_forgotten_writes = true;
         }
@@ -128,7 +128,7 @@ impl File {
         }
     }
 
-    pub(super) fn cut_power(&mut self, survivors: Survivors, random: &mut Rng) {
+    pub(super) fn cut_power(&mut self, survivors: SurvivingChanges, random: &mut Rng) {
         self.write_back(survivors, random);
         self.cached = self.durable.clone();
         self.has_forgotten_writes = false;
@@ -143,7 +143,7 @@ impl File {
             }
         }
         for change in &mut self.unsynced {
-            if let Change::Write { offset: start, bytes } = change
+            if let UnsyncedChange::Write { offset: start, bytes } = change
                 && (*start..*start + bytes.len() as u64).contains(&offset)
             {
                 Arc::make_mut(bytes)[(offset - *start) as usize] ^= mask;
@@ -151,28 +151,28 @@ impl File {
         }
     }
 
-    fn written_back(&self) -> Content {
+    fn written_back(&self) -> SparseBytes {
         let mut content = self.durable.clone();
         self.unsynced.iter().for_each(|change| change.apply(&mut content));
         content
     }
 
-    fn write_back(&mut self, survivors: Survivors, random: &mut Rng) {
+    fn write_back(&mut self, survivors: SurvivingChanges, random: &mut Rng) {
         let changes = std::mem::take(&mut self.unsynced);
         match survivors {
-            Survivors::None => {}
-            Survivors::All => changes.iter().for_each(|change| change.apply(&mut self.durable)),
-            Survivors::Prefix => apply_prefix(&changes, &mut self.durable, random),
-            Survivors::Subset => apply_subset(&changes, &mut self.durable, random),
+            SurvivingChanges::None => {}
+            SurvivingChanges::All => changes.iter().for_each(|change| change.apply(&mut self.durable)),
+            SurvivingChanges::Prefix => apply_prefix(&changes, &mut self.durable, random),
+            SurvivingChanges::Subset => apply_subset(&changes, &mut self.durable, random),
         }
     }
 }
 
 /// The last write of the prefix may be torn between two sectors.
-fn apply_prefix(changes: &[Change], content: &mut Content, random: &mut Rng) {
+fn apply_prefix(changes: &[UnsyncedChange], content: &mut SparseBytes, random: &mut Rng) {
     let (complete, rest) = changes.split_at(random.usize(..=changes.len()));
     complete.iter().for_each(|change| change.apply(content));
-    if let Some(Change::Write { offset, bytes }) = rest.first() {
+    if let Some(UnsyncedChange::Write { offset, bytes }) = rest.first() {
         let end = (offset + random.u64(..=bytes.len() as u64)) / SECTOR_BYTES * SECTOR_BYTES;
         if end > *offset {
             content.write(&bytes[..(end - offset) as usize], *offset);
@@ -180,21 +180,21 @@ fn apply_prefix(changes: &[Change], content: &mut Content, random: &mut Rng) {
     }
 }
 
-/// Each sector stays as it was at some moment of its own, and the length is independent of the sectors. Nothing that was
-/// written after a lost truncation survives.
-fn apply_subset(changes: &[Change], content: &mut Content, random: &mut Rng) {
+/// Each sector stays as it was at some moment of its own, and the length is independent of the sectors. Nothing that
+/// was written after a lost truncation survives.
+fn apply_subset(changes: &[UnsyncedChange], content: &mut SparseBytes, random: &mut Rng) {
     let loss = [0.05, 0.3, 0.7][random.usize(..3)];
     let mut is_frozen: BTreeMap<u64, bool> = BTreeMap::new();
     let (mut shortest, mut longest) = (content.len(), content.len());
     for change in changes {
         match change {
-            Change::SetLen(len) if *len >= longest => longest = *len,
-            Change::SetLen(_) if random.f64() < loss => break,
-            Change::SetLen(len) => {
+            UnsyncedChange::SetLen(len) if *len >= longest => longest = *len,
+            UnsyncedChange::SetLen(_) if random.f64() < loss => break,
+            UnsyncedChange::SetLen(len) => {
                 content.set_len(*len);
                 (shortest, longest) = (shortest.min(*len), *len);
             }
-            Change::Write { offset, bytes } => {
+            UnsyncedChange::Write { offset, bytes } => {
                 for (sector, _, part) in blocks(*offset, bytes.len(), SECTOR_BYTES) {
                     let is_frozen = is_frozen.entry(sector).or_default();
                     *is_frozen |= random.f64() < loss;

@@ -10,22 +10,22 @@ use std::path::{Path, PathBuf};
 use rustix::io::{Errno, Result};
 
 use super::content::PAGE_BYTES;
-use super::device::{CAPACITY_BYTES, Class, Device, State, User};
-use super::file::File;
+use super::device::{CAPACITY_BYTES, DiskCaller, IoClass, SimDevice, SimDeviceState};
+use super::file::SimFile;
 use super::sites;
 use super::tree::Ino;
-use crate::world::{self, Group};
-use ringmaster_platform::fs::{self, Access, Lock, Metadata, OpenFile, Space, TryLockError};
-use ringmaster_platform::local::Kind;
+use crate::world::{self, CounterGroup};
+use ringmaster_platform::fs::{self, FileLockKind, FileOpenFlags, FileSystemSpace, HostFile, Metadata, TryLockError};
+use ringmaster_platform::local::LocalFileKind;
 
 /// A process's access to its disk. Once it is closed, every operation fails with `EIO` and has no effect.
 #[derive(Clone)]
-pub(crate) struct Mount {
-    pub(super) device: Device,
-    pub(super) user: User,
+pub(crate) struct DiskMount {
+    pub(super) device: SimDevice,
+    pub(super) user: DiskCaller,
 }
 
-impl Mount {
+impl DiskMount {
     /// Ends the access and releases the process's file locks. Its unsynced changes stay in the cache.
     pub(crate) fn close(&self) {
         let mut state = self.device.state();
@@ -34,8 +34,8 @@ impl Mount {
         }
     }
 
-    fn look_up<T>(&self, path: &Path, look: impl FnOnce(&mut State, Ino) -> Result<T>) -> io::Result<T> {
-        self.device.call(self.user, Class::Lookup, (format_args!("look up"), path), |state| {
+    fn look_up<T>(&self, path: &Path, look: impl FnOnce(&mut SimDeviceState, Ino) -> Result<T>) -> io::Result<T> {
+        self.device.call(self.user, IoClass::Lookup, (format_args!("look up"), path), |state| {
             let ino = state.tree.find(path)?;
             look(state, ino)
         })
@@ -45,46 +45,46 @@ impl Mount {
         &self,
         what: fmt::Arguments<'_>,
         path: &Path,
-        change: impl FnOnce(&mut State) -> Result<T>,
+        change: impl FnOnce(&mut SimDeviceState) -> Result<T>,
     ) -> io::Result<T> {
-        self.device.call(self.user, Class::Write, (what, path), change)
+        self.device.call(self.user, IoClass::Write, (what, path), change)
     }
 
-    fn handle(&self, state: &mut State, ino: Ino, path: &Path, access: Access) -> Handle {
+    fn handle(&self, state: &mut SimDeviceState, ino: Ino, path: &Path, access: FileOpenFlags) -> SimFileHandle {
         state.opened_files += 1;
-        Handle { mount: self.clone(), number: state.opened_files, ino, path: path.to_owned(), access }
+        SimFileHandle { mount: self.clone(), number: state.opened_files, ino, path: path.to_owned(), access }
     }
 
     /// Changes the data of a file.
-    fn modify(&self, state: &mut State, ino: Ino, change: impl FnOnce(&mut File)) -> Result<()> {
+    fn modify(&self, state: &mut SimDeviceState, ino: Ino, change: impl FnOnce(&mut SimFile)) -> Result<()> {
         state.tree.modify(ino, change)?;
-        if self.user == User::Outside {
+        if self.user == DiskCaller::Outside {
             state.tree.sync(ino);
         }
         Ok(())
     }
 
     /// The length up to which a file can grow.
-    fn room(&self, state: &State, ino: Ino) -> Result<u64> {
-        let free = if self.user == User::Outside { CAPACITY_BYTES } else { state.free_bytes() };
+    fn max_len(&self, state: &SimDeviceState, ino: Ino) -> Result<u64> {
+        let free = if self.user == DiskCaller::Outside { CAPACITY_BYTES } else { state.free_bytes() };
         Ok(state.tree.file(ino)?.allocated() + free / PAGE_BYTES * PAGE_BYTES)
     }
 }
 
 fn no_space() -> Errno {
-    world::count(Group::Fault, "ENOSPC");
+    world::count(CounterGroup::Fault, "ENOSPC");
     Errno::NOSPC
 }
 
-impl fs::Disk for Mount {
-    fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn OpenFile>> {
+impl fs::HostDisk for DiskMount {
+    fn open(&self, path: &Path, access: FileOpenFlags) -> io::Result<Box<dyn HostFile>> {
         let ino = match access.write {
             false => self.look_up(path, |_, ino| Ok(ino)),
             true => self.change(format_args!("open for writing"), path, |state| match state.tree.find(path) {
                 Ok(_) if access.create_new => Err(Errno::EXIST),
                 Ok(ino) if access.truncate => self.modify(state, ino, |file| file.set_len(0)).map(|()| ino),
                 Ok(ino) => state.tree.file(ino).map(|_| ino),
-                Err(Errno::NOENT) if access.create || access.create_new => state.tree.create(path, Kind::File),
+                Err(Errno::NOENT) if access.create || access.create_new => state.tree.create(path, LocalFileKind::File),
                 Err(errno) => Err(errno),
             }),
         }?;
@@ -96,10 +96,10 @@ impl fs::Disk for Mount {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<(OsString, Metadata)>> {
-        self.look_up(dir, |State { tree, random, .. }, dir| {
+        self.look_up(dir, |SimDeviceState { tree, random, .. }, dir| {
             let entries = tree.entries(dir)?.iter();
             let mut entries: Vec<_> = entries.map(|(name, ino)| (name.to_os_string(), tree.metadata(*ino))).collect();
-            if self.user != User::Outside {
+            if self.user != DiskCaller::Outside {
                 random.shuffle(&mut entries);
             }
             Ok(entries)
@@ -108,10 +108,10 @@ impl fs::Disk for Mount {
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         self.change(format_args!("create the directory"), path, |state| {
-            if self.user != User::Outside && state.free_bytes() < PAGE_BYTES && state.tree.find(path).is_err() {
+            if self.user != DiskCaller::Outside && state.free_bytes() < PAGE_BYTES && state.tree.find(path).is_err() {
                 return Err(no_space());
             }
-            state.tree.create(path, Kind::Directory).map(drop)
+            state.tree.create(path, LocalFileKind::Directory).map(drop)
         })
     }
 
@@ -128,11 +128,13 @@ impl fs::Disk for Mount {
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        self.change(format_args!("remove the directory"), path, |state| state.tree.remove(path, Kind::Directory))
+        self.change(format_args!("remove the directory"), path, |state| {
+            state.tree.remove(path, LocalFileKind::Directory)
+        })
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.change(format_args!("remove"), path, |state| state.tree.remove(path, Kind::File))
+        self.change(format_args!("remove"), path, |state| state.tree.remove(path, LocalFileKind::File))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -143,16 +145,16 @@ impl fs::Disk for Mount {
         self.change(format_args!("link {} to", original.display()), link, |state| state.tree.link(original, link))
     }
 
-    fn space(&self, dir: &Path) -> io::Result<Space> {
+    fn space(&self, dir: &Path) -> io::Result<FileSystemSpace> {
         self.look_up(dir, |state, _| {
             let (free, read_only) = (state.free_bytes(), state.is_read_only);
-            Ok(Space { total: CAPACITY_BYTES, free, total_inodes: 0, free_inodes: 0, read_only })
+            Ok(FileSystemSpace { total: CAPACITY_BYTES, free, total_inodes: 0, free_inodes: 0, read_only })
         })
     }
 
     fn read_cached_at(&self, path: &Path, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.device.call(self.user, Class::Read, (format_args!("read"), path), |state| {
-            if self.user != User::Outside && state.random.u8(..4) == 0 {
+        self.device.call(self.user, IoClass::Read, (format_args!("read"), path), |state| {
+            if self.user != DiskCaller::Outside && state.random.u8(..4) == 0 {
                 return Err(Errno::AGAIN);
             }
             Ok(state.tree.file(state.tree.find(path)?)?.read(buffer, offset))
@@ -160,52 +162,52 @@ impl fs::Disk for Mount {
     }
 }
 
-struct Handle {
-    mount: Mount,
+struct SimFileHandle {
+    mount: DiskMount,
     /// Identifies the holder of a lock.
     number: u64,
     ino: Ino,
     /// The name under which it was opened.
     path: PathBuf,
-    access: Access,
+    access: FileOpenFlags,
 }
 
-impl Handle {
+impl SimFileHandle {
     fn call<T>(
         &self,
-        class: Class,
+        class: IoClass,
         what: fmt::Arguments<'_>,
-        operation: impl FnOnce(&mut State) -> Result<T>,
+        operation: impl FnOnce(&mut SimDeviceState) -> Result<T>,
     ) -> io::Result<T> {
-        if (class == Class::Read && !self.access.read) || (class == Class::Write && !self.access.write) {
+        if (class == IoClass::Read && !self.access.read) || (class == IoClass::Write && !self.access.write) {
             return Err(Errno::BADF.into());
         }
         self.mount.device.call(self.mount.user, class, (what, &self.path), operation)
     }
 
-    /// Refuses some direct transfers, as some file systems do. A misaligned one panics: after `EINVAL` the caller would fall
-    /// back to the page cache, and the bug would go unnoticed.
+    /// Refuses some direct transfers, as some file systems do. A misaligned one panics: after `EINVAL` the caller would
+    /// fall back to the page cache, and the bug would go unnoticed.
     fn admit_direct(&self, memory: &[u8], offset: u64) -> Result<()> {
         let is_aligned = [memory.as_ptr().addr(), memory.len(), offset as usize]
             .iter()
             .all(|at| at.is_multiple_of(fs::DIRECT_ALIGNMENT));
         assert!(is_aligned, "misaligned direct I/O of {} bytes at {offset} of {}", memory.len(), self.path.display());
-        let is_refused = self.mount.user != User::Outside && self.mount.device.state().random.u8(..8) == 0;
+        let is_refused = self.mount.user != DiskCaller::Outside && self.mount.device.state().random.u8(..8) == 0;
         if is_refused { Err(Errno::INVAL) } else { Ok(()) }
     }
 }
 
-impl OpenFile for Handle {
+impl HostFile for SimFileHandle {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.call(Class::Read, format_args!("read"), |state| Ok(state.tree.file(self.ino)?.read(buffer, offset)))
+        self.call(IoClass::Read, format_args!("read"), |state| Ok(state.tree.file(self.ino)?.read(buffer, offset)))
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
         if bytes.is_empty() {
             return Ok(0);
         }
-        self.call(Class::Write, format_args!("write {} bytes at {offset} of", bytes.len()), |state| {
-            let length = self.mount.room(state, self.ino)?.saturating_sub(offset).min(bytes.len() as u64) as usize;
+        self.call(IoClass::Write, format_args!("write {} bytes at {offset} of", bytes.len()), |state| {
+            let length = self.mount.max_len(state, self.ino)?.saturating_sub(offset).min(bytes.len() as u64) as usize;
             if length == 0 {
                 return Err(no_space());
             }
@@ -215,7 +217,9 @@ impl OpenFile for Handle {
 
     fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         self.admit_direct(buffer, offset)?;
-        self.call(Class::Read, format_args!("read"), |state| Ok(state.tree.file(self.ino)?.read_direct(buffer, offset)))
+        self.call(IoClass::Read, format_args!("read"), |state| {
+            Ok(state.tree.file(self.ino)?.read_direct(buffer, offset))
+        })
     }
 
     /// The bytes wait in the disk's own cache, so a power cut treats them as any other unsynced write.
@@ -226,22 +230,22 @@ impl OpenFile for Handle {
 
     fn metadata(&self) -> io::Result<Metadata> {
         let state = self.mount.device.state();
-        match self.mount.user == User::Outside || state.is_mounted_by(self.mount.user) {
+        match self.mount.user == DiskCaller::Outside || state.is_mounted_by(self.mount.user) {
             true => Ok(state.tree.metadata(self.ino)),
             false => Err(Errno::IO.into()),
         }
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        self.call(Class::Write, format_args!("set the length to {length} of"), |state| {
+        self.call(IoClass::Write, format_args!("set the length to {length} of"), |state| {
             self.mount.modify(state, self.ino, |file| file.set_len(length))
         })
     }
 
     fn preallocate(&self, part: Range<u64>) -> io::Result<()> {
-        self.call(Class::Write, format_args!("allocate {part:?} of"), |state| match part {
+        self.call(IoClass::Write, format_args!("allocate {part:?} of"), |state| match part {
             _ if part.is_empty() => Err(Errno::INVAL),
-            _ if part.end > self.mount.room(state, self.ino)? => Err(no_space()),
+            _ if part.end > self.mount.max_len(state, self.ino)? => Err(no_space()),
             _ => state.tree.with_file(self.ino, |file| file.preallocate(part.end)),
         })
     }
@@ -249,19 +253,19 @@ impl OpenFile for Handle {
     fn forget_cached(&self) {
         let mut state = self.mount.device.state();
         if state.is_mounted_by(self.mount.user) {
-            _ = state.tree.with_file(self.ino, File::evict);
+            _ = state.tree.with_file(self.ino, SimFile::evict);
         }
     }
 
     fn sync(&self, site: &'static Location<'static>) -> io::Result<()> {
-        if self.mount.user == User::Outside {
+        if self.mount.user == DiskCaller::Outside {
             return Ok(());
         }
-        self.call(Class::Sync, format_args!("sync ({}:{})", site.file(), site.line()), |state| {
+        self.call(IoClass::Sync, format_args!("sync ({}:{})", site.file(), site.line()), |state| {
             if !sites::record(site) {
                 return Ok(());
             }
-            if state.fails(Class::Sync, &self.path) {
+            if state.fails(IoClass::Sync, &self.path) {
                 _ = state.tree.with_file(self.ino, |file| file.fail_sync(&mut state.random));
                 return Err(Errno::IO);
             }
@@ -270,16 +274,17 @@ impl OpenFile for Handle {
         })
     }
 
-    fn try_lock(&self, lock: Lock) -> std::result::Result<(), TryLockError> {
+    fn try_lock(&self, lock: FileLockKind) -> std::result::Result<(), TryLockError> {
         let mut state = self.mount.device.state();
-        if self.mount.user == User::Outside {
+        if self.mount.user == DiskCaller::Outside {
             return Ok(());
         }
         if !state.is_mounted_by(self.mount.user) {
             return Err(TryLockError::Error(Errno::IO.into()));
         }
         state.locks.retain(|(holder, ..)| *holder != self.number);
-        if state.locks.iter().any(|(_, ino, held)| *ino == self.ino && [*held, lock].contains(&Lock::Exclusive)) {
+        if state.locks.iter().any(|(_, ino, held)| *ino == self.ino && [*held, lock].contains(&FileLockKind::Exclusive))
+        {
             return Err(TryLockError::WouldBlock);
         }
         state.locks.push((self.number, self.ino, lock));
@@ -287,7 +292,7 @@ impl OpenFile for Handle {
     }
 }
 
-impl Drop for Handle {
+impl Drop for SimFileHandle {
     fn drop(&mut self) {
         self.mount.device.state().locks.retain(|(holder, ..)| *holder != self.number);
     }

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
 
-use super::mount::Mount;
-use ringmaster_platform::fs::{self, Access, Metadata, OpenFile, Space};
+use super::mount::DiskMount;
+use ringmaster_platform::fs::{self, FileOpenFlags, FileSystemSpace, HostFile, Metadata};
 
 pub(crate) struct MountTable {
-    pub root: Mount,
-    pub others: Vec<(PathBuf, Mount)>,
+    pub root: DiskMount,
+    pub others: Vec<(PathBuf, DiskMount)>,
 }
 
 impl MountTable {
@@ -21,14 +21,14 @@ impl MountTable {
     }
 
     /// Makes a call on the disk that holds `path`, with the path that it has there.
-    fn at<T>(&self, path: &Path, call: impl FnOnce(&Mount, &Path) -> T) -> T {
+    fn at<T>(&self, path: &Path, call: impl FnOnce(&DiskMount, &Path) -> T) -> T {
         match self.others.iter().find_map(|(point, mount)| Some((mount, path.strip_prefix(point).ok()?))) {
             Some((mount, within)) => call(mount, &Path::new("/").join(within)),
             None => call(&self.root, path),
         }
     }
 
-    fn at_both(&self, from: &Path, to: &Path, call: fn(&Mount, &Path, &Path) -> io::Result<()>) -> io::Result<()> {
+    fn at_both(&self, from: &Path, to: &Path, call: fn(&DiskMount, &Path, &Path) -> io::Result<()>) -> io::Result<()> {
         self.at(from, |mount, from| {
             self.at(
                 to,
@@ -38,45 +38,45 @@ impl MountTable {
     }
 }
 
-impl fs::Disk for MountTable {
-    fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn OpenFile>> {
+impl fs::HostDisk for MountTable {
+    fn open(&self, path: &Path, access: FileOpenFlags) -> io::Result<Box<dyn HostFile>> {
         self.at(path, |mount, path| mount.open(path, access))
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
-        self.at(path, Mount::metadata)
+        self.at(path, DiskMount::metadata)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<(OsString, Metadata)>> {
-        self.at(dir, Mount::list)
+        self.at(dir, DiskMount::list)
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.at(path, Mount::create_dir)
+        self.at(path, DiskMount::create_dir)
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.at(path, Mount::create_dir_all)
+        self.at(path, DiskMount::create_dir_all)
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        self.at(path, Mount::remove_dir)
+        self.at(path, DiskMount::remove_dir)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.at(path, Mount::remove_file)
+        self.at(path, DiskMount::remove_file)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.at_both(from, to, Mount::rename)
+        self.at_both(from, to, DiskMount::rename)
     }
 
     fn hard_link(&self, original: &Path, link: &Path) -> io::Result<()> {
-        self.at_both(original, link, Mount::hard_link)
+        self.at_both(original, link, DiskMount::hard_link)
     }
 
-    fn space(&self, dir: &Path) -> io::Result<Space> {
-        self.at(dir, Mount::space)
+    fn space(&self, dir: &Path) -> io::Result<FileSystemSpace> {
+        self.at(dir, DiskMount::space)
     }
 
     fn read_cached_at(&self, path: &Path, buffer: &mut [u8], offset: u64) -> io::Result<usize> {

@@ -5,19 +5,19 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::*;
 use ringmaster_platform::fs::{self, File};
-use ringmaster_rocks::model::{Batch, Database};
+use ringmaster_rocks::model::{ModelBatch, SimulatedDb};
 
-fn process<T>(disk: &Disk, work: impl FnOnce() -> T) -> T {
+fn process<T>(disk: &SimDisk, work: impl FnOnce() -> T) -> T {
     bare_host::within(disk.mount(Box::new(|| {})), work)
 }
 
 /// The different results of `observe` after `work` and a power cut, over many seeds.
-fn outcomes<T: Ord>(work: impl Fn(&Disk) -> io::Result<()>, look: impl Fn() -> T) -> BTreeSet<T> {
+fn outcomes<T: Ord>(work: impl Fn(&SimDisk) -> io::Result<()>, observe: impl Fn() -> T) -> BTreeSet<T> {
     let outcome = |seed| {
-        let disk = Disk::new("test", Rng::with_seed(seed));
+        let disk = SimDisk::new("test", Rng::with_seed(seed));
         process(&disk, || work(&disk)).expect("the work succeeds");
         disk.cut_power();
-        process(&disk, &look)
+        process(&disk, &observe)
     };
     (0..500).map(outcome).collect()
 }
@@ -36,7 +36,7 @@ fn sync_root() -> io::Result<()> {
 #[test]
 fn a_file_survives_only_if_its_data_and_all_its_names_are_synced() {
     for skipped in ["nothing", "/", "/dir", "/dir/file"] {
-        let work = |_: &Disk| {
+        let work = |_: &SimDisk| {
             fs::create_dir("/dir")?;
             fs::write("/dir/file", [7; 5000])?;
             let synced = ["/", "/dir", "/dir/file"].into_iter().filter(|path| *path != skipped);
@@ -50,7 +50,7 @@ fn a_file_survives_only_if_its_data_and_all_its_names_are_synced() {
 
 #[test]
 fn unsynced_sectors_survive_in_any_combination_but_are_never_torn() {
-    let work = |_: &Disk| {
+    let work = |_: &SimDisk| {
         write_synced("/file", &[1; 1024])?.write_all_at(&[2; 1024], 0)?;
         sync_root()
     };
@@ -60,7 +60,7 @@ fn unsynced_sectors_survive_in_any_combination_but_are_never_torn() {
 
 #[test]
 fn an_unsynced_append_leaves_any_length_and_may_leave_zeros() {
-    let work = |_: &Disk| {
+    let work = |_: &SimDisk| {
         write_synced("/file", &[1; 100])?.write_all(&[2; 1000])?;
         sync_root()
     };
@@ -72,7 +72,7 @@ fn an_unsynced_append_leaves_any_length_and_may_leave_zeros() {
 
 #[test]
 fn a_rename_is_atomic() {
-    let work = |_: &Disk| {
+    let work = |_: &SimDisk| {
         write_synced("/old", b"old")?;
         write_synced("/new", b"new")?;
         sync_root()?;
@@ -84,18 +84,18 @@ fn a_rename_is_atomic() {
 
 #[test]
 fn changes_of_different_names_survive_in_any_order() {
-    let work = |_: &Disk| fs::create_dir("/a").and_then(|()| fs::create_dir("/b"));
+    let work = |_: &SimDisk| fs::create_dir("/a").and_then(|()| fs::create_dir("/b"));
     assert_eq!(outcomes(work, || (fs::exists("/a"), fs::exists("/b"))).len(), 4);
 }
 
 #[test]
 fn a_sync_after_a_failed_sync_does_not_save_the_data() {
-    let work = |disk: &Disk| {
+    let work = |disk: &SimDisk| {
         let mut file = File::create("/file")?;
         file.write_all(b"data")?;
-        disk.set_errors(Errors { sync: 1.0, ..Errors::default() });
+        disk.set_errors(DiskErrorRates { sync: 1.0, ..DiskErrorRates::default() });
         file.sync_all().expect_err("injected");
-        disk.set_errors(Errors::default());
+        disk.set_errors(DiskErrorRates::default());
         file.sync_all()?;
         assert_eq!(fs::read("/file")?, b"data");
         sync_root()
@@ -108,7 +108,7 @@ struct Page([u8; 4096]);
 
 #[test]
 fn a_direct_write_may_be_refused_and_needs_a_sync() {
-    let work = |_: &Disk| {
+    let work = |_: &SimDisk| {
         let written = write_synced("/file", b"")?.write_direct_at(&Page([7; 4096]).0, 0);
         write_synced("/outcome", if written.is_ok() { b"written" } else { b"refused" })?;
         sync_root()
@@ -121,13 +121,13 @@ fn a_direct_write_may_be_refused_and_needs_a_sync() {
 #[test]
 #[should_panic(expected = "misaligned direct I/O")]
 fn a_misaligned_direct_write_fails_the_run() {
-    let disk = Disk::new("test", Rng::with_seed(1));
+    let disk = SimDisk::new("test", Rng::with_seed(1));
     process(&disk, || drop(File::create("/file").unwrap().write_direct_at(&Page([7; 4096]).0, 512)));
 }
 
 #[test]
 fn a_scheduled_power_cut_closes_the_mount_and_releases_its_locks() {
-    let (disk, was_cut) = (Disk::new("test", Rng::with_seed(1)), Arc::new(AtomicBool::new(false)));
+    let (disk, was_cut) = (SimDisk::new("test", Rng::with_seed(1)), Arc::new(AtomicBool::new(false)));
     let flag = Arc::clone(&was_cut);
     let held = bare_host::within(disk.mount(Box::new(move || flag.store(true, Relaxed))), || {
         let held = File::open("/").unwrap();
@@ -150,7 +150,7 @@ fn a_scheduled_power_cut_closes_the_mount_and_releases_its_locks() {
 
 #[test]
 fn a_full_disk_accepts_writes_into_allocated_and_freed_space() {
-    let disk = Disk::new("test", Rng::with_seed(1));
+    let disk = SimDisk::new("test", Rng::with_seed(1));
     process(&disk, || {
         let mut file = File::create("/reserve").unwrap();
         file.preallocate(0..8192).unwrap();
@@ -165,11 +165,11 @@ fn a_full_disk_accepts_writes_into_allocated_and_freed_space() {
 
 #[test]
 fn copies_and_images_are_independent_of_the_disk() {
-    let disk = Disk::new("test", Rng::with_seed(1));
+    let disk = SimDisk::new("test", Rng::with_seed(1));
     disk.inspect(|| fs::write("/file", "one")).unwrap();
     let image = disk.image();
     process(&disk, || fs::write("/file", "two")).unwrap();
-    let read = |disk: &Disk| disk.inspect(|| fs::read_to_string("/file")).unwrap();
+    let read = |disk: &SimDisk| disk.inspect(|| fs::read_to_string("/file")).unwrap();
     assert_eq!([read(&disk.durable_copy()), read(&disk.current_view())], ["one", "two"]);
     disk.corrupt(Path::new("/file"), 0, 0x20).unwrap();
     assert_eq!(read(&disk), "Two");
@@ -182,7 +182,7 @@ fn copies_and_images_are_independent_of_the_disk() {
 #[test]
 fn a_skipped_sync_has_no_effect() {
     let is_durable = || {
-        let disk = Disk::new("test", Rng::with_seed(1));
+        let disk = SimDisk::new("test", Rng::with_seed(1));
         process(&disk, || fs::create_dir("/dir").and_then(|()| sync_root())).unwrap();
         disk.durable_copy().inspect(|| fs::exists("/dir"))
     };
@@ -193,10 +193,10 @@ fn a_skipped_sync_has_no_effect() {
 
 /// Writes ten rows, and syncs the first four.
 fn fill_database() -> io::Result<()> {
-    let database = Database::open("/db")?;
+    let database = SimulatedDb::open("/db")?;
     sync_root()?;
     for key in 0..10 {
-        let mut batch = Batch::default();
+        let mut batch = ModelBatch::default();
         batch.put("table", [key], [key; 300]);
         database.write(batch)?;
         if key == 3 {
@@ -208,7 +208,7 @@ fn fill_database() -> io::Result<()> {
 
 #[test]
 fn a_database_keeps_a_prefix_that_includes_the_synced_writes() {
-    let keys = || Database::open("/db").unwrap().snapshot().rows("table").map(|(key, _)| key[0]).collect::<Vec<_>>();
+    let keys = || SimulatedDb::open("/db").unwrap().snapshot().rows("table").map(|(key, _)| key[0]).collect::<Vec<_>>();
     let found = outcomes(|_| fill_database(), keys);
     assert!(found.len() > 3);
     assert!(found.iter().all(|keys| keys.len() >= 4 && keys.iter().copied().eq(0..keys.len() as u8)), "{found:?}");
@@ -216,8 +216,8 @@ fn a_database_keeps_a_prefix_that_includes_the_synced_writes() {
 
 #[test]
 fn a_database_reports_damage_in_synced_writes() {
-    let disk = Disk::new("test", Rng::with_seed(1));
+    let disk = SimDisk::new("test", Rng::with_seed(1));
     process(&disk, fill_database).unwrap();
     disk.corrupt(Path::new("/db/000001.log"), 500, 1).unwrap();
-    assert_eq!(process(&disk, || Database::open("/db").err()).unwrap().kind(), ErrorKind::InvalidData);
+    assert_eq!(process(&disk, || SimulatedDb::open("/db").err()).unwrap().kind(), ErrorKind::InvalidData);
 }

@@ -9,34 +9,34 @@ use std::time::Duration;
 use fastrand::Rng;
 use rustix::io::{Errno, Result};
 
-use super::file::{File, Survivors};
+use super::file::{SimFile, SurvivingChanges};
 use ringmaster_platform::fs::Metadata;
-use ringmaster_platform::local::Kind;
+use ringmaster_platform::local::LocalFileKind;
 
 /// An inode number. Numbers are not reused.
 pub(super) type Ino = usize;
 const ROOT: Ino = 0;
 
-type Name = Arc<OsStr>;
-type Entries = BTreeMap<Name, Ino>;
+type SimFileName = Arc<OsStr>;
+type SimDirEntries = BTreeMap<SimFileName, Ino>;
 
 #[derive(Clone)]
-enum Body {
-    File(File),
-    Directory { current: Entries, durable: Entries },
+enum InodeBody {
+    File(SimFile),
+    Directory { current: SimDirEntries, durable: SimDirEntries },
 }
 
 #[derive(Clone)]
-struct Inode {
-    body: Body,
+struct SimInode {
+    body: InodeBody,
     links: u32,
     modified: Duration,
 }
 
-impl Inode {
+impl SimInode {
     fn used_bytes(&self) -> u64 {
         match &self.body {
-            Body::File(file) if self.links > 0 => file.allocated(),
+            InodeBody::File(file) if self.links > 0 => file.allocated(),
             _ => 0,
         }
     }
@@ -44,17 +44,17 @@ impl Inode {
 
 /// A name in a directory.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Slot {
+struct DirectorySlot {
     dir: Ino,
-    name: Name,
+    name: SimFileName,
 }
 
 /// The edits of one system call, which are atomic. `None` removes a name.
-type NameChange = Arc<[(Slot, Option<Ino>)]>;
+type NameChange = Arc<[(DirectorySlot, Option<Ino>)]>;
 
 #[derive(Clone)]
-pub(super) struct Tree {
-    inodes: Arc<Vec<Arc<Inode>>>,
+pub(super) struct InodeTree {
+    inodes: Arc<Vec<Arc<SimInode>>>,
     /// Oldest first.
     unsynced: Arc<Vec<NameChange>>,
     used_bytes: u64,
@@ -62,18 +62,18 @@ pub(super) struct Tree {
     pub now: Duration,
 }
 
-impl Default for Tree {
+impl Default for InodeTree {
     fn default() -> Self {
-        let root = Inode { body: empty_directory(), links: 1, modified: Duration::ZERO };
+        let root = SimInode { body: empty_directory(), links: 1, modified: Duration::ZERO };
         Self { inodes: Arc::new(vec![Arc::new(root)]), unsynced: Arc::default(), used_bytes: 0, now: Duration::ZERO }
     }
 }
 
-fn empty_directory() -> Body {
-    Body::Directory { current: Entries::new(), durable: Entries::new() }
+fn empty_directory() -> InodeBody {
+    InodeBody::Directory { current: SimDirEntries::new(), durable: SimDirEntries::new() }
 }
 
-impl Tree {
+impl InodeTree {
     pub(super) fn used_bytes(&self) -> u64 {
         self.used_bytes
     }
@@ -87,35 +87,36 @@ impl Tree {
         })
     }
 
-    pub(super) fn entries(&self, dir: Ino) -> Result<&Entries> {
+    pub(super) fn entries(&self, dir: Ino) -> Result<&SimDirEntries> {
         match &self.inodes[dir].body {
-            Body::Directory { current, .. } => Ok(current),
-            Body::File(_) => Err(Errno::NOTDIR),
+            InodeBody::Directory { current, .. } => Ok(current),
+            InodeBody::File(_) => Err(Errno::NOTDIR),
         }
     }
 
-    pub(super) fn file(&self, ino: Ino) -> Result<&File> {
+    pub(super) fn file(&self, ino: Ino) -> Result<&SimFile> {
         match &self.inodes[ino].body {
-            Body::File(file) => Ok(file),
-            Body::Directory { .. } => Err(Errno::ISDIR),
+            InodeBody::File(file) => Ok(file),
+            InodeBody::Directory { .. } => Err(Errno::ISDIR),
         }
     }
 
     pub(super) fn metadata(&self, ino: Ino) -> Metadata {
-        let (kind, len, allocated) =
-            self.file(ino).map_or((Kind::Directory, 0, 0), |file| (Kind::File, file.len(), file.allocated()));
+        let (kind, len, allocated) = self
+            .file(ino)
+            .map_or((LocalFileKind::Directory, 0, 0), |file| (LocalFileKind::File, file.len(), file.allocated()));
         Metadata::simulated(kind, ino as u64 + 1, len, allocated, self.inodes[ino].modified)
     }
 
     /// Changes a file without updating its modification time.
-    pub(super) fn with_file<T>(&mut self, ino: Ino, change: impl FnOnce(&mut File) -> T) -> Result<T> {
+    pub(super) fn with_file<T>(&mut self, ino: Ino, change: impl FnOnce(&mut SimFile) -> T) -> Result<T> {
         self.with_inode(ino, |inode| match &mut inode.body {
-            Body::File(file) => Ok(change(file)),
-            Body::Directory { .. } => Err(Errno::ISDIR),
+            InodeBody::File(file) => Ok(change(file)),
+            InodeBody::Directory { .. } => Err(Errno::ISDIR),
         })
     }
 
-    pub(super) fn modify(&mut self, ino: Ino, change: impl FnOnce(&mut File)) -> Result<()> {
+    pub(super) fn modify(&mut self, ino: Ino, change: impl FnOnce(&mut SimFile)) -> Result<()> {
         // Each change has a time of its own, even within one simulated millisecond.
         self.now += Duration::from_nanos(1 << 10);
         let now = self.now;
@@ -123,11 +124,12 @@ impl Tree {
         self.with_file(ino, change)
     }
 
-    pub(super) fn create(&mut self, path: &Path, kind: Kind) -> Result<Ino> {
+    pub(super) fn create(&mut self, path: &Path, kind: LocalFileKind) -> Result<Ino> {
         let slot = self.vacant(path)?;
-        let body = if kind == Kind::Directory { empty_directory() } else { Body::File(File::default()) };
+        let body =
+            if kind == LocalFileKind::Directory { empty_directory() } else { InodeBody::File(SimFile::default()) };
         let ino = self.inodes.len();
-        Arc::make_mut(&mut self.inodes).push(Arc::new(Inode { body, links: 0, modified: self.now }));
+        Arc::make_mut(&mut self.inodes).push(Arc::new(SimInode { body, links: 0, modified: self.now }));
         self.change_names([(slot, Some(ino))].into());
         Ok(ino)
     }
@@ -139,9 +141,9 @@ impl Tree {
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, path: &Path, kind: Kind) -> Result<()> {
+    pub(super) fn remove(&mut self, path: &Path, kind: LocalFileKind) -> Result<()> {
         let (slot, ino) = self.slot(path)?;
-        self.check_removable(ino.ok_or(Errno::NOENT)?, kind == Kind::Directory)?;
+        self.check_removable(ino.ok_or(Errno::NOENT)?, kind == LocalFileKind::Directory)?;
         self.change_names([(slot, None)].into());
         Ok(())
     }
@@ -161,7 +163,7 @@ impl Tree {
 
     /// Makes the data of a file or the entries of a directory durable, but not its own name.
     pub(super) fn sync(&mut self, ino: Ino) {
-        if self.with_file(ino, File::sync).is_err() {
+        if self.with_file(ino, SimFile::sync).is_err() {
             self.persist(|_, change| change.iter().any(|(slot, _)| slot.dir == ino));
         }
     }
@@ -179,17 +181,17 @@ impl Tree {
     }
 
     /// Returns whether anything was unsynced.
-    pub(super) fn cut_power(&mut self, names: Survivors, data: Survivors, random: &mut Rng) -> bool {
+    pub(super) fn cut_power(&mut self, names: SurvivingChanges, data: SurvivingChanges, random: &mut Rng) -> bool {
         let mut was_dirty = !self.unsynced.is_empty();
         let prefix = random.usize(..=self.unsynced.len());
         self.persist(|index, _| match names {
-            Survivors::None => false,
-            Survivors::All => true,
-            Survivors::Prefix => index < prefix,
-            Survivors::Subset => random.bool(),
+            SurvivingChanges::None => false,
+            SurvivingChanges::All => true,
+            SurvivingChanges::Prefix => index < prefix,
+            SurvivingChanges::Subset => random.bool(),
         });
         for (slot, _) in std::mem::take(&mut self.unsynced).iter().flat_map(|change| change.iter()) {
-            let Body::Directory { durable, .. } = &self.inodes[slot.dir].body else { continue };
+            let InodeBody::Directory { durable, .. } = &self.inodes[slot.dir].body else { continue };
             self.set_current(slot, durable.get(&slot.name).copied());
         }
         for ino in 0..self.inodes.len() {
@@ -213,7 +215,7 @@ impl Tree {
         let changes: Vec<_> = selected.iter().map(|index| Arc::make_mut(&mut self.unsynced).remove(*index)).collect();
         for (slot, target) in changes.iter().rev().flat_map(|change| change.iter()) {
             self.with_inode(slot.dir, |dir| {
-                if let Body::Directory { durable, .. } = &mut dir.body {
+                if let InodeBody::Directory { durable, .. } = &mut dir.body {
                     set(durable, &slot.name, *target);
                 }
             });
@@ -225,10 +227,10 @@ impl Tree {
         Arc::make_mut(&mut self.unsynced).push(change);
     }
 
-    fn set_current(&mut self, slot: &Slot, target: Option<Ino>) {
+    fn set_current(&mut self, slot: &DirectorySlot, target: Option<Ino>) {
         let replaced = self.with_inode(slot.dir, |dir| match &mut dir.body {
-            Body::Directory { current, .. } => set(current, &slot.name, target),
-            Body::File(_) => None,
+            InodeBody::Directory { current, .. } => set(current, &slot.name, target),
+            InodeBody::File(_) => None,
         });
         if let Some(ino) = target {
             self.with_inode(ino, |inode| inode.links += 1);
@@ -238,7 +240,7 @@ impl Tree {
         }
     }
 
-    fn with_inode<T>(&mut self, ino: Ino, change: impl FnOnce(&mut Inode) -> T) -> T {
+    fn with_inode<T>(&mut self, ino: Ino, change: impl FnOnce(&mut SimInode) -> T) -> T {
         let inode = Arc::make_mut(&mut Arc::make_mut(&mut self.inodes)[ino]);
         self.used_bytes -= inode.used_bytes();
         let result = change(inode);
@@ -247,13 +249,13 @@ impl Tree {
     }
 
     /// The last name of a path, and the inode that has it.
-    fn slot(&self, path: &Path) -> Result<(Slot, Option<Ino>)> {
+    fn slot(&self, path: &Path) -> Result<(DirectorySlot, Option<Ino>)> {
         let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { return Err(Errno::EXIST) };
         let dir = self.find(parent)?;
-        Ok((Slot { dir, name: name.into() }, self.entries(dir)?.get(name).copied()))
+        Ok((DirectorySlot { dir, name: name.into() }, self.entries(dir)?.get(name).copied()))
     }
 
-    fn vacant(&self, path: &Path) -> Result<Slot> {
+    fn vacant(&self, path: &Path) -> Result<DirectorySlot> {
         match self.slot(path)? {
             (slot, None) => Ok(slot),
             (_, Some(_)) => Err(Errno::EXIST),
@@ -269,7 +271,7 @@ impl Tree {
     }
 }
 
-fn set(entries: &mut Entries, name: &Name, target: Option<Ino>) -> Option<Ino> {
+fn set(entries: &mut SimDirEntries, name: &SimFileName, target: Option<Ino>) -> Option<Ino> {
     match target {
         Some(ino) => entries.insert(Arc::clone(name), ino),
         None => entries.remove(name),

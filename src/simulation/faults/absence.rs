@@ -7,13 +7,13 @@ use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::mix::Special;
-use super::supervisor::Hold;
-use super::{Faults, Incident};
+use super::supervisor::RestartInhibitor;
+use super::{FaultInjector, Incident};
 use crate::checks;
-use crate::cluster::{Member, Server};
+use crate::cluster::{SimFileServer, SimMember};
 use crate::world::millis;
 
-impl Faults {
+impl FaultInjector {
     /// The second failure is permanent in half of the runs. Only the blobs that exist nowhere else may then be lost.
     pub(super) async fn fail_after_absence(&self, random: &mut Rng) -> Option<()> {
         let timers = &self.cluster.scenario.timers;
@@ -49,7 +49,7 @@ impl Faults {
     }
 
     /// The admitted file servers of each zone or of each machine, in random order.
-    fn failure_domains(&self, random: &mut Rng) -> Vec<Vec<Arc<Server>>> {
+    fn failure_domains(&self, random: &mut Rng) -> Vec<Vec<Arc<SimFileServer>>> {
         let scenario = &self.cluster.scenario;
         let by_zone = scenario.zones > 1 && random.u32(..4) > 0;
         let mut domains = BTreeMap::<_, Vec<_>>::new();
@@ -62,17 +62,17 @@ impl Faults {
         domains
     }
 
-    fn switch_off_all(&self, kind: Special, servers: &[Arc<Server>]) -> Vec<Hold<'_>> {
+    fn switch_off_all(&self, kind: Special, servers: &[Arc<SimFileServer>]) -> Vec<RestartInhibitor<'_>> {
         let names: Vec<_> = servers.iter().map(|server| server.machine.name.as_str()).collect();
         self.begin(kind.name(), names.join(", "));
         servers.iter().for_each(|server| server.machine.cut_power());
-        servers.iter().map(|server| self.supervisor.hold(&Member::from(server))).collect()
+        servers.iter().map(|server| self.supervisor.hold(&SimMember::from(server))).collect()
     }
 
-    fn destroy(&self, servers: &[Arc<Server>]) {
+    fn destroy(&self, servers: &[Arc<SimFileServer>]) {
         let disks: Vec<_> = servers.iter().map(|server| server.machine.address).collect();
-        self.cluster.excuses.lose(&checks::blobs_only_on(&disks));
-        self.cluster.excuses.begin_disk_faults();
+        self.cluster.waivers.lose(&checks::blobs_only_on(&disks));
+        self.cluster.waivers.begin_disk_faults();
         servers.iter().for_each(|server| self.destroy_disk(server));
     }
 }

@@ -1,6 +1,7 @@
 //! Faults that damage, hide or destroy the copies on a file server.
 //!
-//! An ordinary fault asks the checks, immediately before it acts, whether every affected blob keeps a good copy elsewhere.
+//! An ordinary fault asks the checks, immediately before it acts, whether every affected blob keeps a good copy
+//! elsewhere.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,10 +11,10 @@ use fastrand::Rng;
 use futures_util::future::join_all;
 
 use super::mix::{Kind, Special};
-use super::{Faults, Incident};
+use super::{FaultInjector, Incident};
 use crate::checks;
-use crate::cluster::{DATA_DIR, Member, Server};
-use crate::disk::Errors;
+use crate::cluster::{DATA_DIR, SimFileServer, SimMember};
+use crate::disk::DiskErrorRates;
 use crate::scenario::one_of;
 use crate::world::millis;
 use ringmaster_fileserver::simulation::CopyOnDisk;
@@ -21,14 +22,14 @@ use ringmaster_platform::fs;
 use ringmaster_types::BlobId;
 
 /// The directory that holds hidden files, on the same disk.
-const ASIDE: &str = "/simulated/aside";
+const HIDDEN_DIR: &str = "/simulated/aside";
 /// A large copy has one checksum for each chunk of this size.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-impl Faults {
+impl FaultInjector {
     /// Flips a bit in one copy, and sometimes in several.
     pub(super) fn rot(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.files.try_lock().ok()?;
+        let _guard = self.files.try_lock().ok()?;
         let server = random.choice(self.cluster.servers())?;
         let mut copies = checks::copies_on(&server.machine);
         copies.retain(|copy| copy.is_intact && !copy.range.is_empty());
@@ -53,9 +54,9 @@ impl Faults {
 
     /// Deletes a blob file or a segment, or cuts it short.
     pub(super) async fn remove_file(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.files.try_lock().ok()?;
+        let _guard = self.files.try_lock().ok()?;
         let server = random.choice(self.cluster.servers())?;
-        let member = Member::from(&server);
+        let member = SimMember::from(&server);
         let off = if random.u32(..4) == 0 { Some(self.switch_off(&member, random).await?) } else { None };
         let copies = checks::copies_on(&server.machine);
         let is_cut = random.u32(..3) == 0;
@@ -82,21 +83,21 @@ impl Faults {
     }
 
     pub(super) async fn hide_redundant_files(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.files.try_lock().ok()?;
+        let _guard = self.files.try_lock().ok()?;
         let server = random.choice(self.cluster.servers())?;
         self.hide_files(&server, false, random.fork()).await
     }
 
     pub(super) async fn hide_last_copies(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.files.lock().await;
+        let _guard = self.files.lock().await;
         let servers = self.cluster.servers();
         join_all(servers.iter().map(|server| self.hide_files(server, true, random.fork())).collect::<Vec<_>>()).await;
         Some(())
     }
 
     /// Starts a server without some of its files, as during a restore that is not finished, and puts them back later.
-    async fn hide_files(&self, server: &Arc<Server>, includes_last_copies: bool, mut random: Rng) -> Option<()> {
-        let (random, member, disk) = (&mut random, Member::from(server), &server.machine.disk);
+    async fn hide_files(&self, server: &Arc<SimFileServer>, includes_last_copies: bool, mut random: Rng) -> Option<()> {
+        let (random, member, disk) = (&mut random, SimMember::from(server), &server.machine.disk);
         let off = self.switch_off(&member, random).await?;
         let copies = checks::copies_on(&server.machine);
         let mut paths: Vec<_> =
@@ -106,21 +107,21 @@ impl Faults {
         let is_redundant =
             |path: &PathBuf| checks::may_destroy(&server.machine, Some(&blobs_in(&copies, std::slice::from_ref(path))));
         paths.retain(|path| includes_last_copies || is_redundant(path));
-        // Without its newest record a copy is gone for the index, but the ledger would count the older one, which compaction
-        // is free to unlink. Only a rebuilt index falls back to that.
+        // Without its newest record a copy is gone for the index, but the ledger would count the older one, which
+        // compaction is free to unlink. Only a rebuilt index falls back to that.
         let loses_index = random.bool();
         paths.retain(|path| loses_index || !copies.iter().any(|copy| copy.path == *path && copy.has_older_record));
         paths.first()?;
         let excused = if includes_last_copies { blobs_in(&copies, &paths) } else { Vec::new() };
-        self.cluster.excuses.make_unreadable(&excused);
+        self.cluster.waivers.make_unreadable(&excused);
         let name = if includes_last_copies { Special::AbsentCopies.name() } else { Kind::AbsentFiles.name() };
         self.begin_damage(name, server, &paths);
-        let aside = |path: &Path| Path::new(ASIDE).join(path.file_name().unwrap_or_default());
+        let aside = |path: &Path| Path::new(HIDDEN_DIR).join(path.file_name().unwrap_or_default());
         let hidden = disk.inspect(|| {
             if loses_index {
                 remove_index();
             }
-            fs::create_dir_all(ASIDE)?;
+            fs::create_dir_all(HIDDEN_DIR)?;
             paths.iter().try_for_each(|path| fs::rename(path, aside(path)))
         });
         hidden.expect("the files were just read");
@@ -130,7 +131,8 @@ impl Faults {
         self.wait(millis(random, 200..=4000).min(self.cluster.scenario.duration / 3)).await;
         let _off = if random.bool() { self.switch_off(&member, random).await } else { None };
         note!(server.machine.name, "gets its files back");
-        // A file that has taken the name meanwhile is a repaired copy, or a new segment after a failed write of `packs/newest`.
+        // A file that has taken the name meanwhile is a repaired copy, or a new segment after a failed write of
+        // `packs/newest`.
         let is_back = |path: &&PathBuf| !fs::exists(path) && fs::rename(aside(path), path).is_ok();
         let replaced: Vec<_> = disk.inspect(|| paths.iter().filter(|path| !is_back(path)).cloned().collect());
         for path in paths.iter().filter(|path| !replaced.contains(path)) {
@@ -141,22 +143,22 @@ impl Faults {
         }
         if includes_last_copies {
             let packed: Vec<_> = copies.iter().filter(|copy| copy.is_packed).cloned().collect();
-            self.cluster.excuses.lose(&blobs_in(&packed, &replaced));
+            self.cluster.waivers.lose(&blobs_in(&packed, &replaced));
         }
         checks::disk_changed(&server.machine);
-        self.cluster.excuses.make_readable(&excused);
+        self.cluster.waivers.make_readable(&excused);
         Some(())
     }
 
     /// Removes the pack index, which is only a cache. A segment may be unreadable while the index is rebuilt.
     pub(super) async fn remove_pack_index(&self, random: &mut Rng) -> Option<()> {
         let server = random.choice(self.cluster.servers())?;
-        let member = Member::from(&server);
+        let member = SimMember::from(&server);
         let off = self.switch_off(&member, random).await?;
         let unreadable =
             random.choice(segments(&server)).filter(|_| random.bool() && self.claim_disk(&member).is_some());
         self.begin(Kind::LostPackIndex.name(), format_args!("{}; unreadable: {unreadable:?}", server.machine.name));
-        self.cluster.excuses.begin_disk_faults();
+        self.cluster.waivers.begin_disk_faults();
         let disk = &server.machine.disk;
         let index = random.choice(disk.files(Path::new(DATA_DIR).join("packs/index")));
         match index.filter(|(_, length)| *length > 0 && random.u32(..3) == 0) {
@@ -164,7 +166,7 @@ impl Faults {
             None => disk.inspect(remove_index),
         }
         if let Some(under) = unreadable.clone() {
-            disk.set_errors(Errors { read: 1.0, under, ..Errors::default() });
+            disk.set_errors(DiskErrorRates { read: 1.0, under, ..DiskErrorRates::default() });
         }
         self.restart(&member, off);
         if unreadable.is_some() {
@@ -175,7 +177,7 @@ impl Faults {
     }
 
     pub(super) fn lose_server(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.files.try_lock().ok()?;
+        let _guard = self.files.try_lock().ok()?;
         let server = random.choice(self.cluster.servers())?;
         let id = server.id().filter(|_| checks::may_destroy(&server.machine, None))?;
         self.begin_damage(Kind::ServerDiskLost.name(), &server, &[]);
@@ -184,7 +186,7 @@ impl Faults {
         Some(())
     }
 
-    pub(super) fn destroy_disk(&self, server: &Server) {
+    pub(super) fn destroy_disk(&self, server: &SimFileServer) {
         server.machine.eject();
         server.machine.disk.wipe();
         checks::disk_changed(&server.machine);
@@ -192,9 +194,9 @@ impl Faults {
     }
 
     pub(super) async fn roll_back_server(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.files.try_lock().ok()?;
+        let _guard = self.files.try_lock().ok()?;
         let server = random.choice(self.cluster.servers()).filter(|server| server.id().is_some())?;
-        let (member, image) = (Member::from(&server), server.machine.disk.image());
+        let (member, image) = (SimMember::from(&server), server.machine.disk.image());
         self.wait(millis(random, 100..=3000)).await;
         let off = self.switch_off(&member, random).await?;
         checks::may_destroy(&server.machine, None).then_some(())?;
@@ -208,8 +210,8 @@ impl Faults {
 
     /// Damages every copy of a blob. Copies of several chunks rot in different ones, so that they can be merged.
     pub(super) async fn rot_all_copies(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.files.lock().await;
-        let on = |server: Arc<Server>| {
+        let _guard = self.files.lock().await;
+        let on = |server: Arc<SimFileServer>| {
             checks::copies_on(&server.machine).into_iter().map(move |copy| (Arc::clone(&server), copy))
         };
         let mut copies: Vec<_> = self.cluster.servers().into_iter().flat_map(on).collect();
@@ -220,8 +222,8 @@ impl Faults {
         copies.retain(|(_, copy)| !moved.contains(&copy.blob_id));
         random.shuffle(&mut copies);
         let blob = copies.iter().map(|(_, copy)| copy).max_by_key(|copy| copy.size > CHUNK_BYTES)?.blob_id;
-        self.cluster.excuses.lose(&[blob]);
-        self.cluster.excuses.begin_disk_faults();
+        self.cluster.waivers.lose(&[blob]);
+        self.cluster.waivers.begin_disk_faults();
         self.begin(Special::RottenCopies.name(), blob);
         for (position, (server, copy)) in copies.iter().filter(|(_, copy)| copy.blob_id == blob).enumerate() {
             flip(server, copy, if position == 0 { copy.range.start } else { copy.range.end - 1 }, random);
@@ -232,13 +234,13 @@ impl Faults {
         Some(())
     }
 
-    fn begin_damage(&self, name: &'static str, server: &Server, paths: &[PathBuf]) {
+    fn begin_damage(&self, name: &'static str, server: &SimFileServer, paths: &[PathBuf]) {
         self.begin(name, format_args!("{} {paths:?}", server.machine.name));
-        self.cluster.excuses.begin_disk_faults();
+        self.cluster.waivers.begin_disk_faults();
     }
 }
 
-fn flip(server: &Server, copy: &CopyOnDisk, offset: u64, random: &mut Rng) {
+fn flip(server: &SimFileServer, copy: &CopyOnDisk, offset: u64, random: &mut Rng) {
     note!(server.machine.name, "has a flipped bit in blob {}", copy.blob_id);
     server.machine.disk.corrupt(&copy.path, offset, 1 << random.u32(..8)).expect("the file was just read");
 }
@@ -248,7 +250,7 @@ fn blobs_in(copies: &[CopyOnDisk], paths: &[PathBuf]) -> Vec<BlobId> {
 }
 
 /// The pack segments of a server, the newest last.
-fn segments(server: &Server) -> Vec<PathBuf> {
+fn segments(server: &SimFileServer) -> Vec<PathBuf> {
     let packs = Path::new(DATA_DIR).join("packs");
     let is_segment = |path: &PathBuf| {
         path.parent().is_some_and(|folder| folder != packs && !folder.starts_with(packs.join("index")))

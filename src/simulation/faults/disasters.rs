@@ -8,9 +8,9 @@ use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::mix::Special;
-use super::{Faults, Incident};
+use super::{FaultInjector, Incident};
 use crate::checks;
-use crate::cluster::{DATA_DIR, Member, Server, happens_within};
+use crate::cluster::{DATA_DIR, SimFileServer, SimMember, happens_within};
 use crate::scenario::{Disaster, one_of};
 use crate::world::{self, millis};
 use ringmaster_consensus::simulation::state;
@@ -24,7 +24,7 @@ const ROLLBACK_MARGIN: u64 = 25;
 /// The leader sends its log position to the file servers every 2 seconds.
 const POSITION_LIMIT: Duration = Duration::from_secs(6);
 
-impl Faults {
+impl FaultInjector {
     pub(super) async fn disaster(&self, disaster: Disaster, mut random: Rng) -> Option<()> {
         let random = &mut random;
         // Late enough for files to exist.
@@ -46,7 +46,7 @@ impl Faults {
         let survivor = lost.swap_remove(random.usize(..lost.len()));
         let since = world::now();
         self.catch_up(std::slice::from_ref(&survivor)).await?;
-        self.cluster.excuses.begin_rewind(since);
+        self.cluster.waivers.begin_rewind(since);
         self.begin(Special::LostQuorum.name(), format_args!("{} survives", survivor.machine.name));
         let machines: Vec<_> = lost.iter().map(|node| Arc::clone(&node.machine)).collect();
         let lag = if random.bool() { millis(random, 0..=2500) } else { Duration::ZERO };
@@ -77,7 +77,7 @@ impl Faults {
         sleep(millis(random, 0..=5000)).await;
         let mut lost = self.cluster.nodes();
         let survivor = lost.swap_remove(random.usize(..lost.len()));
-        self.cluster.excuses.begin_rewind(since);
+        self.cluster.waivers.begin_rewind(since);
         self.begin(Special::LostDirectory.name(), format_args!("{} is reused", survivor.machine.name));
         for node in &lost {
             node.machine.cut_power();
@@ -96,19 +96,19 @@ impl Faults {
         sleep(millis(random, 500..=4000)).await;
         let calm = Arc::clone(&self.calm).write_owned().await;
         self.extend_log(index + ROLLBACK_MARGIN).await?;
-        let is_ahead = |server: &Arc<Server>| log_position(server) >= Some(index + ROLLBACK_MARGIN);
+        let is_ahead = |server: &Arc<SimFileServer>| log_position(server) >= Some(index + ROLLBACK_MARGIN);
         happens_within(POSITION_LIMIT, || self.cluster.servers().iter().all(is_ahead)).await.then_some(())?;
 
-        self.cluster.excuses.begin_rewind(since);
+        self.cluster.waivers.begin_rewind(since);
         self.begin(Special::DirectoryRollback.name(), format_args!("to entry {index}"));
         for (node, image) in nodes.iter().zip(&images) {
             node.machine.cut_power();
             node.machine.disk.restore(image);
         }
-        let _off: Vec<_> = nodes.iter().map(|node| self.supervisor.hold(&Member::from(node))).collect();
+        let _off: Vec<_> = nodes.iter().map(|node| self.supervisor.hold(&SimMember::from(node))).collect();
         // Messages of the old nodes arrive before the new ones start.
         sleep(millis(random, 500..=1500)).await;
-        self.cluster.excuses.end_old_timeline();
+        self.cluster.waivers.end_old_timeline();
         self.report(Incident::DirectoryRolledBack(calm));
         Some(())
     }
@@ -141,9 +141,9 @@ impl Faults {
             ],
         );
         let fraction = one_of(random, [0.2, 1.0, 1.0]);
-        self.cluster.excuses.begin_divergence(&node.machine.name);
+        self.cluster.waivers.begin_divergence(&node.machine.name);
         self.begin(Special::Divergence.name(), format_args!("{} {tables:?}", node.machine.name));
-        self.supervisor.expect_failure(&Member::from(&node), Some(""));
+        self.supervisor.expect_failure(&SimMember::from(&node), Some(""));
         node.inspect(|directory| {
             for &table in tables {
                 state(directory.handle()).lose_rows(table, |_| random.f64() < fraction).expect("the disk has no fault");
@@ -158,7 +158,7 @@ impl Faults {
 }
 
 /// The index in the server's `log-position.json`.
-fn log_position(server: &Server) -> Option<u64> {
+fn log_position(server: &SimFileServer) -> Option<u64> {
     let bytes = server.machine.disk.inspect(|| fs::read(Path::new(DATA_DIR).join("log-position.json"))).ok()?;
     serde_json::from_slice::<serde_json::Value>(&bytes).ok()?["position"]["index"].as_u64()
 }

@@ -5,28 +5,28 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::Faults;
+use super::FaultInjector;
 use super::mix::Kind;
-use crate::cluster::Member;
-use crate::machine::Machine;
-use crate::network::Conditions;
+use crate::cluster::SimMember;
+use crate::machine::SimMachine;
+use crate::network::NetworkConditions;
 
-impl Faults {
+impl FaultInjector {
     /// Loses, delays and duplicates messages.
     pub(super) async fn degrade_network(&self, time: Duration, mut random: Rng) -> Option<()> {
-        let conditions = Conditions::random(&mut random);
+        let conditions = NetworkConditions::random(&mut random);
         self.begin(Kind::BadNetwork.name(), format_args!("{conditions:?}"));
         self.cluster.network.set_conditions(conditions);
         self.wait(time).await;
-        self.cluster.network.set_conditions(self.usual.0);
+        self.cluster.network.set_conditions(self.baseline.0);
         Some(())
     }
 
     /// Separates a member from the others. Half of the time, clients still reach it.
-    pub(super) async fn isolate(&self, member: &Member, random: &mut Rng) -> Option<()> {
+    pub(super) async fn isolate(&self, member: &SimMember, random: &mut Rng) -> Option<()> {
         let others = if random.bool() { self.cluster.machines() } else { self.member_machines() };
         self.begin(Kind::Isolation.name(), &member.machine().name);
-        self.separate(&[Arc::clone(member.machine())], &others, true, self.endure(random)).await;
+        self.separate(&[Arc::clone(member.machine())], &others, true, self.wait_fault_duration(random)).await;
         Some(())
     }
 
@@ -34,28 +34,28 @@ impl Faults {
         let mut machines = if random.bool() { self.cluster.machines() } else { self.member_machines() };
         random.shuffle(&mut machines);
         let (from, to) = machines.split_at(random.usize(1..machines.len().max(2)));
-        self.begin(kind.name(), format_args!("from {} to {}", Names(from), Names(to)));
-        self.separate(from, to, kind == Kind::Partition, self.endure(random)).await;
+        self.begin(kind.name(), format_args!("from {} to {}", MachineNames(from), MachineNames(to)));
+        self.separate(from, to, kind == Kind::Partition, self.wait_fault_duration(random)).await;
         Some(())
     }
 
     /// Separates two members that both reach all others.
-    pub(super) async fn cut_link(&self, member: &Member, random: &mut Rng) -> Option<()> {
+    pub(super) async fn cut_link(&self, member: &SimMember, random: &mut Rng) -> Option<()> {
         let other = random.choice(self.member_machines()).filter(|other| other.address != member.machine().address)?;
         self.begin(Kind::CutLink.name(), format_args!("{} and {}", member.machine().name, other.name));
-        self.separate(&[Arc::clone(member.machine())], &[other], true, self.endure(random)).await;
+        self.separate(&[Arc::clone(member.machine())], &[other], true, self.wait_fault_duration(random)).await;
         Some(())
     }
 
-    pub(super) fn member_machines(&self) -> Vec<Arc<Machine>> {
+    pub(super) fn member_machines(&self) -> Vec<Arc<SimMachine>> {
         self.cluster.members().iter().map(|member| Arc::clone(member.machine())).collect()
     }
 
     /// Blocks messages until `period` ends.
     pub(super) async fn separate(
         &self,
-        from: &[Arc<Machine>],
-        to: &[Arc<Machine>],
+        from: &[Arc<SimMachine>],
+        to: &[Arc<SimMachine>],
         is_mutual: bool,
         period: impl Future<Output = ()>,
     ) {
@@ -69,7 +69,7 @@ impl Faults {
             self.cluster.network.block(from, to);
         }
         period.await;
-        note!("fault", "ends: from {} to {}", Names(from), Names(to));
+        note!("fault", "ends: from {} to {}", MachineNames(from), MachineNames(to));
         for (from, to) in links {
             if *self.blocked.lock().entry((from, to)).and_modify(|faults| *faults -= 1).or_default() == 0 {
                 self.cluster.network.unblock(from, to);
@@ -78,9 +78,9 @@ impl Faults {
     }
 }
 
-struct Names<'a>(&'a [Arc<Machine>]);
+struct MachineNames<'a>(&'a [Arc<SimMachine>]);
 
-impl std::fmt::Display for Names<'_> {
+impl std::fmt::Display for MachineNames<'_> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str(&self.0.iter().map(|machine| machine.name.as_str()).collect::<Vec<_>>().join(", "))
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::scenario::{Scenario, Size, one_of};
+use crate::scenario::{Scenario, ScenarioSize, one_of};
 
 macro_rules! kinds {
     (random { $($kind:ident = $name:literal,)+ } other { $($other:ident = $other_name:literal,)+ }) => {
@@ -99,15 +99,15 @@ impl Kind {
     }
 }
 
-pub(super) struct Mix {
+pub(super) struct FaultMix {
     /// Each enabled kind, repeated by its weight.
     kinds: Vec<Kind>,
     mean_interval_ms: u64,
 }
 
-impl Mix {
+impl FaultMix {
     pub(super) fn choose(random: &mut Rng, scenario: &Scenario) -> Self {
-        if scenario.size == Size::Tiny && scenario.has_faults {
+        if scenario.size == ScenarioSize::Tiny && scenario.has_faults {
             return Self::choose_few(random, scenario);
         }
         let fraction =
@@ -129,7 +129,7 @@ impl Mix {
         kinds.retain(|kind| scenario.nodes >= 3 || !needs_three_nodes(kind));
         kinds.retain(|kind| *kind != Kind::SlowLeader && *kind != Kind::HungDisk);
         kinds.retain(|kind| !(kind.is_destructive() && scenario.needs_all_copies()));
-        if scenario.most_disks > 1 {
+        if scenario.max_disks > 1 {
             kinds.extend([Kind::HungDisk; 2]);
         }
         random.shuffle(&mut kinds);
@@ -142,7 +142,7 @@ impl Mix {
         let kind = match random.u32(..6) {
             0 => Kind::PowerCutOfAll,
             1 => Kind::VanishedFile,
-            2 if scenario.size != Size::Tiny => Kind::VanishedFile,
+            2 if scenario.size != ScenarioSize::Tiny => Kind::VanishedFile,
             _ => return None,
         };
         (!self.is_empty() && scenario.disaster.is_none()).then_some(kind)

@@ -5,7 +5,6 @@
 //! guarantees it breaks, in the cluster's waivers. Start with [`FaultInjector::run`].
 
 mod absence;
-mod aim;
 mod copies;
 mod disasters;
 mod disks;
@@ -14,6 +13,7 @@ mod links;
 mod mix;
 mod nodes;
 mod processes;
+mod rare_paths;
 mod supervisor;
 
 use std::collections::BTreeMap;
@@ -30,21 +30,21 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::aim::reached;
-pub(crate) use self::incident::{Calm, DirectoryPermit, Incident};
+pub(crate) use self::incident::{DirectoryPermit, FaultPauseGuard, Incident};
 pub(crate) use self::mix::EXPECTED;
-use self::mix::{Kind, Mix};
-pub(crate) use self::supervisor::Supervisor;
-use crate::cluster::{Cluster, Member};
-use crate::machine::{Latency, Machine};
-use crate::network::Conditions;
-use crate::scenario::{Size, one_of};
-use crate::world::{self, Group, millis};
-use ringmaster_consensus::simulation::RarePath;
+use self::mix::{FaultMix, Kind};
+pub(crate) use self::rare_paths::reached;
+pub(crate) use self::supervisor::ProcessSupervisor;
+use crate::cluster::{SimCluster, SimMember};
+use crate::machine::{BlockingLatency, SimMachine};
+use crate::network::NetworkConditions;
+use crate::scenario::{ScenarioSize, one_of};
+use crate::world::{self, CounterGroup, millis};
+use ringmaster_consensus::simulation::ConsensusRarePath;
 
-pub(crate) struct Faults {
-    pub supervisor: Supervisor,
-    cluster: Arc<Cluster>,
+pub(crate) struct FaultInjector {
+    pub supervisor: ProcessSupervisor,
+    cluster: Arc<SimCluster>,
     stop: CancellationToken,
     /// Taken when the faults have stopped, which tells the operator that no incident follows.
     incidents: Mutex<Option<UnboundedSender<Incident>>>,
@@ -58,22 +58,24 @@ pub(crate) struct Faults {
     /// How many faults block each direction of a link.
     blocked: Mutex<BTreeMap<(IpAddr, IpAddr), u32>>,
     /// The member that was last restarted or worked on, which makes it a likely target.
-    focus: Mutex<Option<Member>>,
+    focus: Mutex<Option<SimMember>>,
     /// The network conditions and the disk latency between faults.
-    usual: (Conditions, Latency),
+    baseline: (NetworkConditions, BlockingLatency),
 }
 
-impl Faults {
+impl FaultInjector {
     pub(crate) fn new(
-        cluster: &Arc<Cluster>,
+        cluster: &Arc<SimCluster>,
         stop: &CancellationToken,
         incidents: UnboundedSender<Incident>,
         mut random: Rng,
     ) -> Self {
-        let latency =
-            Latency { fraction: one_of(&mut random, [0.0, 0.1, 0.5, 1.0]), most_ms: one_of(&mut random, [2, 10]) };
+        let latency = BlockingLatency {
+            fraction: one_of(&mut random, [0.0, 0.1, 0.5, 1.0]),
+            max_ms: one_of(&mut random, [2, 10]),
+        };
         Self {
-            supervisor: Supervisor::new(cluster),
+            supervisor: ProcessSupervisor::new(cluster),
             cluster: Arc::clone(cluster),
             stop: stop.clone(),
             incidents: Mutex::new(Some(incidents)),
@@ -83,26 +85,27 @@ impl Faults {
             slow_leader: tokio::sync::Mutex::default(),
             blocked: Mutex::default(),
             focus: Mutex::default(),
-            usual: (Conditions::random(&mut random).without_faults(), latency),
+            baseline: (NetworkConditions::random(&mut random).without_faults(), latency),
         }
     }
 
     /// Injects faults until the stop signal, and returns when all are undone or reported as incidents.
     pub(crate) async fn run(&self, mut random: Rng) {
-        let mix = Mix::choose(&mut random, &self.cluster.scenario);
-        self.cluster.network.set_conditions(self.usual.0);
-        self.cluster.members().iter().for_each(|member| member.drive().set_latency(self.usual.1));
+        let mix = FaultMix::choose(&mut random, &self.cluster.scenario);
+        self.cluster.network.set_conditions(self.baseline.0);
+        self.cluster.members().iter().for_each(|member| member.drive().set_latency(self.baseline.1));
         // A rolled-back index is detected only if its first messages to the file servers arrive.
         let is_unreliable = !mix.is_empty() && !self.cluster.scenario.rewinds() && random.u32(..3) == 0;
-        let mut sightings = aim::watch(random.fork());
+        let mut hits = rare_paths::watch(random.fork());
         if !self.cluster.scenario.has_faults || random.u32(..4) < if mix.is_empty() { 3 } else { 1 } {
-            sightings.close();
+            hits.close();
         }
         let mut active = FuturesUnordered::new();
         if !mix.is_empty() && self.cluster.scenario.disaster.is_none() && random.u32(..8) == 0 {
             active.push(self.kill_in_first_writes(random.fork()).boxed_local());
         }
-        if self.cluster.scenario.has_faults && self.cluster.scenario.size != Size::Tiny && random.u32(..25) == 0 {
+        if self.cluster.scenario.has_faults && self.cluster.scenario.size != ScenarioSize::Tiny && random.u32(..25) == 0
+        {
             active.push(self.slow_down_leader().boxed_local());
         }
         if is_unreliable {
@@ -126,14 +129,14 @@ impl Faults {
                 biased;
                 () = self.stop.cancelled() => break,
                 Some(_) = active.next() => {}
-                Some((path, machine)) = sightings.recv() => active.push(self.strike(path, machine, random.fork()).boxed_local()),
+                Some((path, machine)) = hits.recv() => active.push(self.inject_at_rare_path(path, machine, random.fork()).boxed_local()),
                 Some(kind) = &mut next => {
                     active.push(self.inject(kind, random.fork()).boxed_local());
                     next = arrival(&mut random);
                 }
             }
         }
-        drop(sightings);
+        drop(hits);
         active
             .extend(mix.last(&mut random, &self.cluster.scenario).map(|kind| self.inject(kind, random).boxed_local()));
         while active.next().await.is_some() {}
@@ -146,7 +149,7 @@ impl Faults {
         let random = &mut random;
         let target = self.target(random)?;
         match kind {
-            Kind::BadNetwork => self.degrade_network(self.span(random), random.fork()).await,
+            Kind::BadNetwork => self.degrade_network(self.fault_duration(random), random.fork()).await,
             Kind::Isolation => self.isolate(&target, random).await,
             Kind::Partition | Kind::OneWayPartition => self.partition(kind, random).await,
             Kind::CutLink => self.cut_link(&target, random).await,
@@ -177,12 +180,13 @@ impl Faults {
     }
 
     /// Hits a machine within milliseconds of a rare path.
-    async fn strike(&self, path: &'static str, machine: Arc<Machine>, mut random: Rng) -> Option<()> {
+    async fn inject_at_rare_path(&self, path: &'static str, machine: Arc<SimMachine>, mut random: Rng) -> Option<()> {
         let _active = self.calm.try_read().ok()?;
         let random = &mut random;
         let target = self.cluster.members().into_iter().find(|member| member.is_on(&machine))?;
-        // After a millisecond the followers have a joint membership, but it is not committed: the next leader inherits it.
-        let is_joint = path == RarePath::JointMembership.name() && random.u32(..4) > 0;
+        // After a millisecond the followers have a joint membership, but it is not committed: the next leader inherits
+        // it.
+        let is_joint = path == ConsensusRarePath::JointMembership.name() && random.u32(..4) > 0;
         if is_joint || random.bool() {
             sleep(millis(random, if is_joint { 1..=1 } else { 0..=5 })).await;
         }
@@ -217,13 +221,13 @@ impl Faults {
     }
 
     /// Makes the member a likely target of the next faults.
-    pub(crate) fn focus_on(&self, member: &Member) {
+    pub(crate) fn focus_on(&self, member: &SimMember) {
         *self.focus.lock() = Some(member.clone());
     }
 
-    fn target(&self, random: &mut Rng) -> Option<Member> {
+    fn target(&self, random: &mut Rng) -> Option<SimMember> {
         let preferred = match random.u32(..4) {
-            0 => self.cluster.leader().map(Member::Node),
+            0 => self.cluster.leader().map(SimMember::Node),
             1 => self.focus.lock().clone().filter(|member| !self.cluster.is_retired(member.drive())),
             _ => None,
         };
@@ -232,8 +236,8 @@ impl Faults {
 
     fn begin(&self, name: &'static str, detail: impl std::fmt::Display) {
         note!("fault", "{name}: {detail}");
-        world::count(Group::Fault, name);
-        self.cluster.excuses.begin_faults();
+        world::count(CounterGroup::Fault, name);
+        self.cluster.waivers.begin_faults();
     }
 
     fn report(&self, incident: Incident) {
@@ -241,12 +245,12 @@ impl Faults {
         let _ = self.incidents.lock().as_ref().map(|incidents| incidents.send(incident));
     }
 
-    async fn endure(&self, random: &mut Rng) {
-        self.wait(self.span(random)).await;
+    async fn wait_fault_duration(&self, random: &mut Rng) {
+        self.wait(self.fault_duration(random)).await;
     }
 
     /// How long a fault lasts: often less than a timeout, and sometimes long enough to start a repair.
-    fn span(&self, random: &mut Rng) -> Duration {
+    fn fault_duration(&self, random: &mut Rng) -> Duration {
         let timers = &self.cluster.scenario.timers;
         match random.u32(..10) {
             0..2 => millis(random, 0..=50),

@@ -7,9 +7,9 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use super::mix::Kind;
-use super::{Faults, Incident};
+use super::{FaultInjector, Incident};
 use crate::checks;
-use crate::cluster::{DATA_DIR, Member, Node, happens_within};
+use crate::cluster::{DATA_DIR, SimMember, SimNode, happens_within};
 use crate::scenario::one_of;
 use crate::world::{self, millis};
 use ringmaster_consensus::simulation::{lose_writes, state};
@@ -21,23 +21,23 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(3);
 /// How long a damaged block may outlast the other faults. A node reads its whole index at least every 40 seconds.
 const REBUILD_LIMIT: Duration = Duration::from_secs(120);
 /// The maximum number of entries that are written only to make a node need a snapshot.
-const MOST_SKIPPED: u64 = 20;
+const MAX_SKIPPED_ENTRIES: u64 = 20;
 
-impl Faults {
+impl FaultInjector {
     /// The leader or a random node. `None` if the cluster has fewer than `min_nodes` nodes.
-    fn choose_node(&self, least: usize, random: &mut Rng) -> Option<Arc<Node>> {
-        let nodes = Some(self.cluster.nodes()).filter(|nodes| nodes.len() >= least)?;
+    fn choose_node(&self, min_nodes: usize, random: &mut Rng) -> Option<Arc<SimNode>> {
+        let nodes = Some(self.cluster.nodes()).filter(|nodes| nodes.len() >= min_nodes)?;
         self.cluster.leader().filter(|_| random.bool()).or_else(|| random.choice(nodes))
     }
 
     /// Waits until `nodes` have applied every entry that is committed now.
-    pub(super) async fn catch_up(&self, nodes: &[Arc<Node>]) -> Option<()> {
+    pub(super) async fn catch_up(&self, nodes: &[Arc<SimNode>]) -> Option<()> {
         let committed = Some(checks::committed_index());
-        let have_it = || nodes.iter().all(|node| node.applied_index() >= committed);
-        self.stop.run_until_cancelled(happens_within(CATCH_UP_LIMIT, have_it)).await?.then_some(())
+        let are_caught_up = || nodes.iter().all(|node| node.applied_index() >= committed);
+        self.stop.run_until_cancelled(happens_within(CATCH_UP_LIMIT, are_caught_up)).await?.then_some(())
     }
 
-    fn others(&self, node: &Node) -> Vec<Arc<Node>> {
+    fn others(&self, node: &SimNode) -> Vec<Arc<SimNode>> {
         self.cluster.nodes().into_iter().filter(|other| other.id != node.id).collect()
     }
 
@@ -57,7 +57,7 @@ impl Faults {
     pub(super) async fn roll_back_node(&self, random: &mut Rng) -> Option<()> {
         let permit = self.directory_permit()?;
         let node = self.choose_node(3, random)?;
-        let (member, image) = (Member::from(&node), node.machine.disk.image());
+        let (member, image) = (SimMember::from(&node), node.machine.disk.image());
         self.wait(millis(random, 100..=2000)).await;
         let off = self.switch_off(&member, random).await?;
         // The rollback check cannot work while the only witness is down, so no entry may depend on it. A leader that is
@@ -83,7 +83,7 @@ impl Faults {
         self.catch_up(&self.cluster.nodes()).await?;
         let others = self.others(&node);
         let off = match random.choice(&others).filter(|_| others.len() > 1 && random.bool()) {
-            Some(other) => self.switch_off(&Member::from(other), random).await,
+            Some(other) => self.switch_off(&SimMember::from(other), random).await,
             None => None,
         };
         let table =
@@ -91,13 +91,13 @@ impl Faults {
         let rows = checks::with_committed(|rows| rows.scan(table, &[], None, usize::MAX)).ok()?;
         let block = random.choice(rows.chunks(3))?;
         let (first, last) = (&block.first()?.0, &block.last()?.0);
-        self.cluster.excuses.damage_block(&node.machine.name);
-        self.cluster.excuses.begin_disk_faults();
+        self.cluster.waivers.damage_block(&node.machine.name);
+        self.cluster.waivers.begin_disk_faults();
         // If another fault makes the write fail, the block may be damaged all the same.
         _ = node.inspect(|directory| state(directory.handle()).damage_block(table, first, last))?;
         self.begin(Kind::DamagedBlock.name(), format_args!("{} {table:?}", node.machine.name));
         if off.is_some() {
-            let index = checks::committed_index() + MOST_SKIPPED.min(2 * scenario.snapshot_after);
+            let index = checks::committed_index() + MAX_SKIPPED_ENTRIES.min(2 * scenario.snapshot_after);
             _ = tokio::time::timeout(CATCH_UP_LIMIT, self.extend_log(index)).await;
         }
         drop(off);
@@ -117,7 +117,7 @@ impl Faults {
         let _permit = self.directory_permit()?;
         let node = self.choose_node(1, random)?;
         self.catch_up(&self.cluster.nodes()).await?;
-        let member = Member::from(&node);
+        let member = SimMember::from(&node);
         let off = self.switch_off(&member, random).await?;
         let has_peers = self.cluster.nodes().len() >= 3;
         let folders: &[&str] = match random.u32(..3) {

@@ -14,14 +14,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
-use super::{LAST_POLLED, Machine, Process, Tasks};
+use super::{LAST_POLLED, ProcessTasks, SimMachine, SimProcess};
 use ringmaster_platform::clock::Clock;
-use ringmaster_platform::host::Host;
+use ringmaster_platform::host::SimulatedHost;
 use ringmaster_platform::{fs, network};
 
 /// The attachment of a drive to its machine.
-pub(super) struct Bay {
-    pub chassis: Weak<Machine>,
+pub(super) struct DriveBay {
+    pub chassis: Weak<SimMachine>,
     pub mount_point: PathBuf,
     pub is_ejected: AtomicBool,
     has_had_fault: AtomicBool,
@@ -40,11 +40,11 @@ fn in_bay(address: IpAddr, bay: u8) -> IpAddr {
     Ipv4Addr::new(network, bay, subnet, number).into()
 }
 
-impl Machine {
+impl SimMachine {
     /// Installs an empty drive, which the next process finds mounted.
     pub(crate) fn add_drive(self: &Arc<Self>) -> Arc<Self> {
         let number = u8::try_from(self.drives.lock().len() + 1).expect("a machine has few drives");
-        let bay = Bay {
+        let bay = DriveBay {
             chassis: Arc::downgrade(self),
             mount_point: format!("/disk-{number}").into(),
             is_ejected: AtomicBool::new(false),
@@ -98,7 +98,8 @@ impl Machine {
         self.bay.as_ref().is_some_and(|bay| bay.has_had_fault.load(Relaxed))
     }
 
-    /// Blocks all work for a drive, as if each of its threads waited for it. `None` if this is no drive, or it hangs already.
+    /// Blocks all work for a drive, as if each of its threads waited for it. `None` if this is no drive, or it hangs
+    /// already.
     pub(crate) fn hang(&self) -> Option<()> {
         let mut hung = self.bay.as_ref()?.hung.lock();
         hung.is_none().then(|| *hung = Some(Vec::new()))
@@ -111,23 +112,23 @@ impl Machine {
 }
 
 /// The tasks of a process that serve one drive. In production they have a runtime of their own.
-pub(super) struct Part {
-    process: Arc<Process>,
-    drive: Arc<Machine>,
-    tasks: Mutex<Tasks>,
+pub(super) struct DriveRuntime {
+    process: Arc<SimProcess>,
+    drive: Arc<SimMachine>,
+    tasks: Mutex<ProcessTasks>,
 }
 
-impl Part {
-    pub(super) fn new(process: Arc<Process>, data_dir: &Path) -> Self {
+impl DriveRuntime {
+    pub(super) fn new(process: Arc<SimProcess>, data_dir: &Path) -> Self {
         let machine = process.machine.upgrade().expect("the cluster keeps its machines");
         let holds =
-            |drive: &&Arc<Machine>| drive.bay.as_ref().is_some_and(|bay| data_dir.starts_with(&bay.mount_point));
+            |drive: &&Arc<SimMachine>| drive.bay.as_ref().is_some_and(|bay| data_dir.starts_with(&bay.mount_point));
         let drive = machine.drives.lock().iter().find(holds).cloned().expect("the data directory is on a drive");
         Self { process, drive, tasks: Mutex::default() }
     }
 }
 
-impl Host for Part {
+impl SimulatedHost for DriveRuntime {
     fn adopt(&self, task: AbortHandle) {
         self.process.adopt(task.clone());
         self.tasks.lock().adopt(task);
@@ -156,11 +157,11 @@ impl Host for Part {
         self.process.clock()
     }
 
-    fn disk(&self) -> &dyn fs::Disk {
+    fn disk(&self) -> &dyn fs::HostDisk {
         self.process.disk()
     }
 
-    fn network(&self) -> &dyn network::Network {
+    fn network(&self) -> &dyn network::HostNetwork {
         self.process.network()
     }
 
@@ -168,7 +169,7 @@ impl Host for Part {
         self.process.boot_id()
     }
 
-    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn Host> {
+    fn isolate(self: Arc<Self>, disk: &str) -> Arc<dyn SimulatedHost> {
         Arc::clone(&self.process).isolate(disk)
     }
 

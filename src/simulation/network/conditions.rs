@@ -5,7 +5,7 @@ use fastrand::Rng;
 /// Fractions are probabilities for each head of a request or response, and for each later piece of a body. The default
 /// is a perfect network without latency.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Conditions {
+pub(crate) struct NetworkConditions {
     /// The message takes up to `latency_ms`.
     pub delayed: f64,
     pub latency_ms: u64,
@@ -22,7 +22,7 @@ pub(crate) struct Conditions {
     pub split: f64,
 }
 
-impl Conditions {
+impl NetworkConditions {
     /// A random subset of the faults, at random rates.
     pub(crate) fn random(random: &mut Rng) -> Self {
         let mut pick = |choices: &[f64]| choices[random.usize(..choices.len())];

@@ -13,53 +13,58 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::conditions::Conditions;
-use crate::world::{self, Group};
-use ringmaster_platform::network::Incoming;
+use super::conditions::NetworkConditions;
+use crate::world::{self, CounterGroup};
+use ringmaster_platform::network::SimulatedRequest;
 
 /// How long TCP retransmits before it gives up: reqwest's `TCP_USER_TIMEOUT`.
 const TCP_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a silent connection takes to fail. It is less than the timeout if the peer restarts and answers with a reset.
+/// How long a silent connection takes to fail. It is less than the timeout if the peer restarts and answers with a
+/// reset.
 const SILENCE_MS: RangeInclusive<u64> = 500..=30_000;
 /// The wait for the next retransmission after a partition has healed.
 const RETRANSMISSION_MS: RangeInclusive<u64> = 0..=400;
 
 /// The state that all links share.
-pub(super) struct Medium {
-    state: Mutex<State>,
+pub(super) struct NetworkMedium {
+    state: Mutex<MediumState>,
     pub healed: Notify,
 }
 
-pub(super) struct State {
+pub(super) struct MediumState {
     pub random: Rng,
-    pub conditions: Conditions,
+    pub conditions: NetworkConditions,
     pub blocked: BTreeSet<(IpAddr, IpAddr)>,
     /// The latest process at each address.
-    pub stations: BTreeMap<IpAddr, Arc<Station>>,
+    pub stations: BTreeMap<IpAddr, Arc<NetworkStation>>,
 }
 
-impl Medium {
+impl NetworkMedium {
     pub(super) fn new(random: Rng) -> Self {
-        let state =
-            State { random, conditions: Conditions::default(), blocked: BTreeSet::new(), stations: BTreeMap::new() };
+        let state = MediumState {
+            random,
+            conditions: NetworkConditions::default(),
+            blocked: BTreeSet::new(),
+            stations: BTreeMap::new(),
+        };
         Self { state: Mutex::new(state), healed: Notify::new() }
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, MediumState> {
         self.state.lock()
     }
 }
 
-impl State {
-    pub(super) fn happens(&mut self, probability: impl FnOnce(&Conditions) -> f64) -> bool {
+impl MediumState {
+    pub(super) fn happens(&mut self, probability: impl FnOnce(&NetworkConditions) -> f64) -> bool {
         let probability = probability(&self.conditions);
         probability > 0.0 && self.random.f64() < probability
     }
 
     /// Favours short delays, so that they fall on both sides of every timeout.
     fn lateness(&mut self) -> Duration {
-        let most_ms = self.conditions.late_ms >> self.random.u32(0..5);
-        world::millis(&mut self.random, 0..=most_ms)
+        let max_ms = self.conditions.late_ms >> self.random.u32(0..5);
+        world::millis(&mut self.random, 0..=max_ms)
     }
 
     pub(super) fn lateness_or_none(&mut self) -> Duration {
@@ -75,30 +80,30 @@ impl State {
 }
 
 /// One process on the network.
-pub(super) struct Station {
+pub(super) struct NetworkStation {
     name: String,
     pub address: IpAddr,
-    ports: Mutex<BTreeMap<u16, mpsc::UnboundedSender<Incoming>>>,
+    ports: Mutex<BTreeMap<u16, mpsc::UnboundedSender<SimulatedRequest>>>,
     /// Set when the process ends: whether its connections are reset.
     resets: OnceLock<bool>,
 }
 
-impl Station {
+impl NetworkStation {
     pub(super) fn new(name: &str, address: IpAddr) -> Self {
         Self { name: name.to_owned(), address, ports: Mutex::default(), resets: OnceLock::new() }
     }
 
-    fn ports(&self) -> MutexGuard<'_, BTreeMap<u16, mpsc::UnboundedSender<Incoming>>> {
+    fn ports(&self) -> MutexGuard<'_, BTreeMap<u16, mpsc::UnboundedSender<SimulatedRequest>>> {
         self.ports.lock()
     }
 
-    pub(super) fn listen(&self, port: u16) -> mpsc::UnboundedReceiver<Incoming> {
+    pub(super) fn listen(&self, port: u16) -> mpsc::UnboundedReceiver<SimulatedRequest> {
         let (sender, receiver) = mpsc::unbounded_channel();
         self.ports().insert(port, sender);
         receiver
     }
 
-    pub(super) fn port(&self, port: u16) -> Option<mpsc::UnboundedSender<Incoming>> {
+    pub(super) fn port(&self, port: u16) -> Option<mpsc::UnboundedSender<SimulatedRequest>> {
         self.ports().get(&port).filter(|port| !port.is_closed() && !self.is_closed()).cloned()
     }
 
@@ -116,33 +121,36 @@ impl Station {
     }
 }
 
-impl fmt::Display for Station {
+impl fmt::Display for NetworkStation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)
     }
 }
 
 /// The names under which the faults of one kind of message are counted.
-pub(super) struct Message {
+pub(super) struct MessageFaultNames {
     lost: &'static str,
     reset: &'static str,
     late: &'static str,
 }
 
-pub(super) const REQUEST: Message = Message { lost: "request lost", reset: "request reset", late: "request late" };
-pub(super) const RESPONSE: Message = Message { lost: "response lost", reset: "response reset", late: "response late" };
-pub(super) const BODY: Message = Message { lost: "body lost", reset: "body reset", late: "body stalled" };
+pub(super) const REQUEST: MessageFaultNames =
+    MessageFaultNames { lost: "request lost", reset: "request reset", late: "request late" };
+pub(super) const RESPONSE: MessageFaultNames =
+    MessageFaultNames { lost: "response lost", reset: "response reset", late: "response late" };
+pub(super) const BODY: MessageFaultNames =
+    MessageFaultNames { lost: "body lost", reset: "body reset", late: "body stalled" };
 
 /// The arrival time or the failure of a message, unless a partition holds it back.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Fate {
+pub(super) struct MessageFate {
     /// The arrival time. `None` means immediately.
     due: Option<Instant>,
     /// The error with which the connection fails instead of delivering the message.
     pub error: Option<ErrorKind>,
 }
 
-impl Fate {
+impl MessageFate {
     pub(super) const IMMEDIATE: Self = Self { due: None, error: None };
 
     pub(super) fn after(delay: Duration, error: Option<ErrorKind>) -> Self {
@@ -151,14 +159,14 @@ impl Fate {
 }
 
 #[derive(Clone)]
-pub(super) struct Link {
-    medium: Arc<Medium>,
-    pub from: Arc<Station>,
-    pub to: Arc<Station>,
+pub(super) struct NetworkLink {
+    medium: Arc<NetworkMedium>,
+    pub from: Arc<NetworkStation>,
+    pub to: Arc<NetworkStation>,
 }
 
-impl Link {
-    pub(super) fn new(medium: &Arc<Medium>, from: &Arc<Station>, to: Arc<Station>) -> Self {
+impl NetworkLink {
+    pub(super) fn new(medium: &Arc<NetworkMedium>, from: &Arc<NetworkStation>, to: Arc<NetworkStation>) -> Self {
         Self { medium: Arc::clone(medium), from: Arc::clone(from), to }
     }
 
@@ -166,17 +174,17 @@ impl Link {
         Self::new(&self.medium, &self.to, Arc::clone(&self.from))
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, MediumState> {
         self.medium.state()
     }
 
     pub(super) fn count(&self, fault: &'static str) {
-        world::count(Group::Fault, fault);
+        world::count(CounterGroup::Fault, fault);
         detail!(self.from, "-> {}: {fault}", self.to);
     }
 
     /// Decides the fate of a message that is sent now.
-    pub(super) fn fate(&self, message: &Message) -> Fate {
+    pub(super) fn fate(&self, message: &MessageFaultNames) -> MessageFate {
         let mut state = self.state();
         let (fault, delay, error) = if state.happens(|conditions| conditions.lost) {
             (message.lost, world::millis(&mut state.random, SILENCE_MS), Some(ErrorKind::TimedOut))
@@ -185,21 +193,21 @@ impl Link {
         } else if state.happens(|conditions| conditions.late) {
             (message.late, state.lateness(), None)
         } else {
-            return Fate::after(state.latency(), None);
+            return MessageFate::after(state.latency(), None);
         };
         self.count(fault);
-        Fate::after(delay, error)
+        MessageFate::after(delay, error)
     }
 
     /// When the receiver learns that the sender has closed the connection now.
-    pub(super) fn closing(&self) -> Fate {
+    pub(super) fn closing(&self) -> MessageFate {
         let mut state = self.state();
         let delay = if self.from.is_silent() || state.happens(|conditions| conditions.lost) {
             world::millis(&mut state.random, SILENCE_MS)
         } else {
             state.latency()
         };
-        Fate::after(delay, Some(ErrorKind::ConnectionReset))
+        MessageFate::after(delay, Some(ErrorKind::ConnectionReset))
     }
 
     pub(super) fn is_blocked(&self) -> bool {
@@ -207,12 +215,12 @@ impl Link {
     }
 
     /// Whether [`Self::cross`] would return at once.
-    pub(super) fn is_due(&self, fate: Fate) -> bool {
+    pub(super) fn is_due(&self, fate: MessageFate) -> bool {
         fate.due.is_none_or(|due| due <= Instant::now()) && !self.is_blocked()
     }
 
     /// Waits until a message has arrived or its connection has failed.
-    pub(super) async fn cross(&self, fate: Fate) -> Result<(), ErrorKind> {
+    pub(super) async fn cross(&self, fate: MessageFate) -> Result<(), ErrorKind> {
         if let Some(due) = fate.due {
             sleep_until(due).await;
         }

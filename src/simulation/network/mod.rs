@@ -17,9 +17,9 @@ use fastrand::Rng;
 use http::{Request, Response, Uri};
 use tokio::sync::mpsc;
 
-pub(crate) use self::conditions::Conditions;
-use self::link::{Link, Medium, Station};
-use ringmaster_platform::network::{self, Body, Incoming};
+pub(crate) use self::conditions::NetworkConditions;
+use self::link::{NetworkLink, NetworkMedium, NetworkStation};
+use ringmaster_platform::network::{self, HostNetworkBody, SimulatedRequest};
 use ringmaster_platform::task::BoxedTask;
 
 /// The faults that a long run must have injected.
@@ -44,22 +44,22 @@ pub(crate) const EXPECTED: &[&str] = &[
 
 /// A clone is the same network.
 #[derive(Clone)]
-pub(crate) struct Network(Arc<Medium>);
+pub(crate) struct SimNetwork(Arc<NetworkMedium>);
 
-impl Network {
+impl SimNetwork {
     pub(crate) fn new(random: Rng) -> Self {
-        Self(Arc::new(Medium::new(random)))
+        Self(Arc::new(NetworkMedium::new(random)))
     }
 
     /// Connects a new process. It replaces the previous one at this address.
-    pub(crate) fn attach(&self, name: &str, address: IpAddr) -> Endpoint {
-        let station = Arc::new(Station::new(name, address));
+    pub(crate) fn attach(&self, name: &str, address: IpAddr) -> SimEndpoint {
+        let station = Arc::new(NetworkStation::new(name, address));
         self.0.state().stations.insert(address, Arc::clone(&station));
-        Endpoint { medium: Arc::clone(&self.0), station }
+        SimEndpoint { medium: Arc::clone(&self.0), station }
     }
 
     /// Messages that are in flight are not affected.
-    pub(crate) fn set_conditions(&self, conditions: Conditions) {
+    pub(crate) fn set_conditions(&self, conditions: NetworkConditions) {
         self.0.state().conditions = conditions;
     }
 
@@ -75,30 +75,30 @@ impl Network {
 }
 
 /// The network as one process sees it.
-pub(crate) struct Endpoint {
-    medium: Arc<Medium>,
-    station: Arc<Station>,
+pub(crate) struct SimEndpoint {
+    medium: Arc<NetworkMedium>,
+    station: Arc<NetworkStation>,
 }
 
-impl Endpoint {
+impl SimEndpoint {
     /// Ends the process's connections: with a reset if its kernel lives on, and otherwise in silence.
     pub(crate) fn close(&self, resets_connections: bool) {
         self.station.close(resets_connections);
     }
 }
 
-impl network::Network for Endpoint {
-    fn send(&self, request: Request<Body>) -> BoxedTask<io::Result<Response<Body>>> {
+impl network::HostNetwork for SimEndpoint {
+    fn send(&self, request: Request<HostNetworkBody>) -> BoxedTask<io::Result<Response<HostNetworkBody>>> {
         if self.station.is_closed() {
             return Box::pin(std::future::pending());
         }
         let peer = address_of(request.uri())
             .and_then(|address| Some((self.medium.state().stations.get(&address.ip())?.clone(), address.port())));
         let Some((to, port)) = peer else { return Box::pin(exchange::refuse()) };
-        exchange::start(Link::new(&self.medium, &self.station, to), port, request)
+        exchange::start(NetworkLink::new(&self.medium, &self.station, to), port, request)
     }
 
-    fn listen(&self, port: u16) -> mpsc::UnboundedReceiver<Incoming> {
+    fn listen(&self, port: u16) -> mpsc::UnboundedReceiver<SimulatedRequest> {
         self.station.listen(port)
     }
 }

@@ -10,21 +10,21 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body as _, Frame, SizeHint};
 
-use super::link::{BODY, Fate, Link};
+use super::link::{BODY, MessageFate, NetworkLink};
 use crate::world;
-use ringmaster_platform::network::Body;
+use ringmaster_platform::network::HostNetworkBody;
 use ringmaster_platform::task::BoxedTask;
 
 /// The sender is blocked while this many pieces are in flight.
 const WINDOW: usize = 8;
 
 /// The receiver's end of a body. It needs no task, because the sender's end wakes the receiver.
-pub(super) struct Transit {
-    link: Link,
+pub(super) struct InFlightBody {
+    link: NetworkLink,
     /// `None` after its end, or after a fault that breaks the connection.
-    source: Option<Body>,
+    source: Option<HostNetworkBody>,
     /// In order. An empty piece stands for the end of the body or for an error.
-    in_flight: VecDeque<(Bytes, Fate)>,
+    in_flight: VecDeque<(Bytes, MessageFate)>,
     /// The trailers arrive with the end of the body.
     trailers: Option<HeaderMap>,
     /// Waits for the first piece in flight.
@@ -32,12 +32,12 @@ pub(super) struct Transit {
     /// Bytes that the receiver has yet to get, if the length is known.
     left: Option<u64>,
     /// After a fault, the source stays open until the sender learns of it.
-    broken_source: Option<Body>,
+    broken_source: Option<HostNetworkBody>,
 }
 
-impl Transit {
+impl InFlightBody {
     /// The data that the sender has ready travels with the head.
-    pub(super) fn new(link: Link, source: Body) -> Self {
+    pub(super) fn new(link: NetworkLink, source: HostNetworkBody) -> Self {
         let left = source.size_hint().exact();
         let source = (left != Some(0)).then_some(source);
         let mut this = Self {
@@ -92,9 +92,9 @@ impl Transit {
             let mut length = bytes.len();
             if length > 1 && self.link.state().happens(|conditions| conditions.split) {
                 length = self.link.state().random.usize(1..length);
-                world::count(world::Group::Fault, "body split");
+                world::count(world::CounterGroup::Fault, "body split");
             }
-            let fate = if std::mem::take(&mut is_with_head) { Fate::IMMEDIATE } else { self.link.fate(&BODY) };
+            let fate = if std::mem::take(&mut is_with_head) { MessageFate::IMMEDIATE } else { self.link.fate(&BODY) };
             self.push(bytes.split_to(length), fate);
             if fate.error.is_some() {
                 return;
@@ -102,7 +102,7 @@ impl Transit {
         }
     }
 
-    fn push(&mut self, bytes: Bytes, fate: Fate) {
+    fn push(&mut self, bytes: Bytes, fate: MessageFate) {
         if fate.error.is_some() {
             self.broken_source = self.source.take();
         }
@@ -110,7 +110,7 @@ impl Transit {
     }
 }
 
-impl http_body::Body for Transit {
+impl http_body::Body for InFlightBody {
     type Data = Bytes;
     type Error = Box<dyn Error + Send + Sync>;
 
@@ -139,7 +139,7 @@ impl http_body::Body for Transit {
             // Every later poll fails too.
             this.in_flight.clear();
             this.broken_source = this.broken_source.take().or(this.source.take());
-            this.in_flight.push_back((Bytes::new(), Fate::after(std::time::Duration::ZERO, Some(kind))));
+            this.in_flight.push_back((Bytes::new(), MessageFate::after(std::time::Duration::ZERO, Some(kind))));
             return Poll::Ready(Some(Err(io::Error::from(kind).into())));
         }
         let bytes = this.in_flight.pop_front().map(|(bytes, _)| bytes).filter(|bytes| !bytes.is_empty());
@@ -156,7 +156,7 @@ impl http_body::Body for Transit {
     }
 }
 
-impl Drop for Transit {
+impl Drop for InFlightBody {
     /// The sender continues until the receiver's close has crossed the network.
     fn drop(&mut self) {
         let Some(source) = self.source.take().or(self.broken_source.take()) else { return };

@@ -1,7 +1,7 @@
 //! Full backups during the faults, and their restore into a new cluster after the run.
 //!
-//! The folder, the index format, the client and the servers are the production code. `take` and `restore` make the calls of
-//! the `backup` and `restore` commands, which cannot run here because they need threads and a terminal.
+//! The folder, the index format, the client and the servers are the production code. `take` and `restore` make the
+//! calls of the `backup` and `restore` commands, which cannot run here because they need threads and a terminal.
 
 mod restore;
 mod settings;
@@ -19,12 +19,12 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use self::take::{FOLDER, Failure, Options};
+use self::take::{FOLDER, SimBackupError, SimBackupOptions};
 use crate::checks;
-use crate::cluster::Cluster;
-use crate::machine::Machine;
-use crate::world::{self, Group, millis};
-use ringmaster_backup::{Folder, Index, Named, Seen, verify_index};
+use crate::cluster::SimCluster;
+use crate::machine::SimMachine;
+use crate::world::{self, CounterGroup, millis};
+use ringmaster_backup::{BackupFolder, BackupIndex, BackupScanProgress, VerifiedBlobIds, verify_index};
 use ringmaster_domain::{ContentId, FileId, Sha256, Table, Version, query, restored};
 use ringmaster_platform::fs;
 use ringmaster_platform::hashing::sha256;
@@ -32,28 +32,28 @@ use ringmaster_platform::hashing::sha256;
 /// How long a backup may take after the faults have stopped. It may have to wait for the administrator's repairs.
 const LIMIT: Duration = Duration::from_secs(240);
 
-pub(crate) struct Backups {
-    cluster: Arc<Cluster>,
+pub(crate) struct BackupDriver {
+    cluster: Arc<SimCluster>,
     random: Mutex<Rng>,
     /// Set when the last backup has ended.
-    site: Mutex<Option<Site>>,
+    site: Mutex<Option<BackupSite>>,
 }
 
 /// The machine that takes the backups.
-struct Site {
-    machine: Arc<Machine>,
+struct BackupSite {
+    machine: Arc<SimMachine>,
     /// The log index of the newest backup that reported success.
     newest: Option<u64>,
 }
 
-impl Site {
-    fn new(cluster: &Cluster, random: &mut Rng) -> Self {
+impl BackupSite {
+    fn new(cluster: &SimCluster, random: &mut Rng) -> Self {
         let address = Ipv4Addr::new(10, 0, 4, 1).into();
-        Self { machine: Machine::new("backup".to_owned(), address, &cluster.network, random.fork()), newest: None }
+        Self { machine: SimMachine::new("backup".to_owned(), address, &cluster.network, random.fork()), newest: None }
     }
 
     /// Runs the command once, and cuts the power as soon as it has ended.
-    async fn back_up(&mut self, cluster: &Cluster, options: Options) -> Result<u64, Failure> {
+    async fn back_up(&mut self, cluster: &SimCluster, options: SimBackupOptions) -> Result<u64, SimBackupError> {
         let urls = cluster.nodes().iter().map(|node| node.url().parse().expect("a URL")).collect();
         let outcome = self.machine.launch().run(take::take(urls, cluster.admin_token(), options)).await;
         self.machine.cut_power();
@@ -65,18 +65,19 @@ impl Site {
     /// Checks that the newest successful backup is there, and that every backup in the folder is complete.
     fn verify(&self, has_sound_index: bool) -> anyhow::Result<()> {
         self.machine.disk.inspect(|| {
-            let folder = match Folder::open(Path::new(FOLDER)) {
+            let folder = match BackupFolder::open(Path::new(FOLDER)) {
                 Err(_) if self.newest.is_none() => return Ok(()),
                 opened => opened?,
             };
             if let Some(newest) = self.newest {
                 // A later run may have completed a backup and pruned this one without reporting success.
-                let latest = Index::open(&folder.latest()?)?.head.applied_index;
+                let latest = BackupIndex::open(&folder.latest()?)?.head.applied_index;
                 ensure!(latest >= newest, "the backup of entry {newest} is gone; the latest is of entry {latest}");
             }
-            let mut known = Named::default();
+            let mut known = VerifiedBlobIds::default();
             for path in folder.list()? {
-                let verified = verify_index(&folder, &Index::open(&path)?, &mut known, &Seen::default())?;
+                let verified =
+                    verify_index(&folder, &BackupIndex::open(&path)?, &mut known, &BackupScanProgress::default())?;
                 ensure!(verified.faults.is_empty(), "{}: {:?}", path.display(), verified.faults);
                 ensure!(!has_sound_index || verified.violations.is_empty(), "{:?}", verified.violations);
             }
@@ -87,8 +88,8 @@ impl Site {
     /// The path and the digest of every version of every file in the newest backup.
     fn files(&self) -> anyhow::Result<BTreeMap<(FileId, Version), (String, Sha256)>> {
         self.machine.disk.inspect(|| {
-            let folder = Folder::open(Path::new(FOLDER))?;
-            let index = Index::open(&folder.latest()?)?;
+            let folder = BackupFolder::open(Path::new(FOLDER))?;
+            let index = BackupIndex::open(&folder.latest()?)?;
             let mut sources = BTreeMap::new();
             index.each(Table::Contents, |key, value| {
                 if let Some((content_id, blobs)) = restored::blobs(&index, key, value)? {
@@ -111,7 +112,7 @@ impl Site {
 }
 
 /// The bytes of a content, which may be patched, from those of the unpatched contents.
-fn assemble(index: &Index, sources: &BTreeMap<ContentId, Vec<u8>>, id: ContentId) -> anyhow::Result<Vec<u8>> {
+fn assemble(index: &BackupIndex, sources: &BTreeMap<ContentId, Vec<u8>>, id: ContentId) -> anyhow::Result<Vec<u8>> {
     if let Some(bytes) = sources.get(&id) {
         return Ok(bytes.clone());
     }
@@ -125,8 +126,8 @@ fn assemble(index: &Index, sources: &BTreeMap<ContentId, Vec<u8>>, id: ContentId
     Ok(bytes)
 }
 
-impl Backups {
-    pub(crate) fn new(cluster: &Arc<Cluster>, random: Rng) -> Self {
+impl BackupDriver {
+    pub(crate) fn new(cluster: &Arc<SimCluster>, random: Rng) -> Self {
         Self { cluster: Arc::clone(cluster), random: Mutex::new(random), site: Mutex::default() }
     }
 
@@ -136,7 +137,7 @@ impl Backups {
         if !scenario.has_faults || random.u8(..8) > 0 {
             return;
         }
-        let mut site = Site::new(&self.cluster, random);
+        let mut site = BackupSite::new(&self.cluster, random);
         let working = async {
             let longest_ms = scenario.duration.as_millis() as u64;
             while stop.run_until_cancelled(sleep(millis(random, 0..=longest_ms))).await.is_some() {
@@ -150,19 +151,19 @@ impl Backups {
     }
 
     /// Repeats the command until it succeeds, or until a fault excuses its failure.
-    async fn back_up(&self, site: &mut Site, random: &mut Rng) {
+    async fn back_up(&self, site: &mut BackupSite, random: &mut Rng) {
         loop {
             if random.u8(..3) == 0 {
                 site.machine.disk.cut_power_after(random.u64(..100));
             }
             note!("backup", "begins");
             let committed = checks::committed_index();
-            let outcome = site.back_up(&self.cluster, Options::choose(random)).await;
+            let outcome = site.back_up(&self.cluster, SimBackupOptions::choose(random)).await;
             let has_sound_index = self.has_sound_index();
             if let Err(error) = site.verify(has_sound_index) {
                 world::fail("backup is complete", format_args!("{error:#}"));
             }
-            let is_excused = !has_sound_index || self.cluster.excuses.has_unreadable_blobs();
+            let is_excused = !has_sound_index || self.cluster.waivers.has_unreadable_blobs();
             match outcome {
                 Ok(applied_index) => {
                     note!("backup", "has saved entry {applied_index}");
@@ -171,14 +172,14 @@ impl Backups {
                             format_args!("it has entry {applied_index}, but {committed} was committed before");
                         world::fail("backup is current", message);
                     }
-                    return world::count(Group::Administration, "backup");
+                    return world::count(CounterGroup::Administration, "backup");
                 }
-                Err(Failure::Vanished(blob)) if !is_excused => {
+                Err(SimBackupError::Vanished(blob)) if !is_excused => {
                     world::fail("backup hold keeps blobs", format_args!("no file server has blob {blob} any more"));
                 }
-                Err(Failure::Vanished(_)) => {}
-                Err(Failure::LoggedOut) => drop(self.cluster.log_in().await),
-                Err(Failure::Other(error)) => note!("backup", "fails: {error:#}"),
+                Err(SimBackupError::Vanished(_)) => {}
+                Err(SimBackupError::LoggedOut) => drop(self.cluster.log_in().await),
+                Err(SimBackupError::Other(error)) => note!("backup", "fails: {error:#}"),
             }
             if is_excused {
                 return;
@@ -200,9 +201,9 @@ impl Backups {
             note!("run", "the backup is restored into a new cluster");
             self.cluster.machines().iter().for_each(|machine| machine.kill());
             let cluster = restore::restore(&self.cluster.scenario, &site.machine.disk, &mut random).await?;
-            let mut second = Site::new(&cluster, &mut random);
+            let mut second = BackupSite::new(&cluster, &mut random);
             second
-                .back_up(&cluster, Options::choose(&mut random))
+                .back_up(&cluster, SimBackupOptions::choose(&mut random))
                 .await
                 .map_err(|error| anyhow::anyhow!("{error:?}"))?;
             second.verify(true)?;
@@ -210,7 +211,7 @@ impl Backups {
             ensure!(restored == files, "the backup has {files:?}, but the new cluster has {restored:?}");
             let (saved, restored) = (settings::read(&site.machine.disk)?, settings::read(&second.machine.disk)?);
             ensure!(restored == saved, "the backup has {saved:?}, but the new cluster has {restored:?}");
-            world::count(Group::Check, "backup restored");
+            world::count(CounterGroup::Check, "backup restored");
             restore::complete(&cluster, &mut random).await?;
             checks::restored_cluster_heals(&cluster).await;
             anyhow::Ok(())
@@ -222,6 +223,6 @@ impl Backups {
 
     /// Whether no fault has rewound the index or removed rows from it.
     fn has_sound_index(&self) -> bool {
-        self.cluster.excuses.rewinds().is_empty() && self.cluster.excuses.divergence().is_none()
+        self.cluster.waivers.rewinds().is_empty() && self.cluster.waivers.divergence().is_none()
     }
 }

@@ -5,10 +5,10 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 
 use crate::checks;
-use crate::cluster::{Cluster, DATA_DIR, Node};
-use crate::world::{self, Group};
-use ringmaster_backup::Index;
-use ringmaster_consensus::recovery::Recovery;
+use crate::cluster::{DATA_DIR, SimCluster, SimNode};
+use crate::world::{self, CounterGroup};
+use ringmaster_backup::BackupIndex;
+use ringmaster_consensus::recovery::PreparedRecovery;
 use ringmaster_domain::rows::Entry;
 use ringmaster_domain::{BlobId, ContentId, NodeId, ReadStore as _, Table, query, restored};
 use ringmaster_platform::fs;
@@ -18,12 +18,12 @@ use ringmaster_types::record::Record as _;
 const BACKUP: &str = "/simulated/index-backup";
 
 /// Replaces the data directory of a stopped node by the backup's file.
-pub(super) fn install(cluster: &Cluster, node: &Node, backup: &[u8]) {
+pub(super) fn install(cluster: &SimCluster, node: &SimNode, backup: &[u8]) {
     node.machine.cut_power();
     let blobs = node.machine.disk.inspect(|| {
         fs::remove_dir_all(DATA_DIR)?;
         fs::write(BACKUP, backup)?;
-        blobs_of_unchanged_files(&Index::open(Path::new(BACKUP))?)
+        blobs_of_unchanged_files(&BackupIndex::open(Path::new(BACKUP))?)
     });
     if let Err(error) = blobs.and_then(|blobs| check_stored(cluster, &blobs)) {
         world::fail("index backup lacks unchanged files", format_args!("{error:#}"));
@@ -31,13 +31,13 @@ pub(super) fn install(cluster: &Cluster, node: &Node, backup: &[u8]) {
 }
 
 /// To be called within a process on the node's machine, after [`install`].
-pub(super) fn load(node: &Node) -> anyhow::Result<Recovery> {
-    let index = Index::open(Path::new(BACKUP))?;
-    Recovery::of_index(Path::new(DATA_DIR), NodeId(node.id), &index, (index.head.applied_index, index.sha256))
+pub(super) fn load(node: &SimNode) -> anyhow::Result<PreparedRecovery> {
+    let index = BackupIndex::open(Path::new(BACKUP))?;
+    PreparedRecovery::from_index(Path::new(DATA_DIR), NodeId(node.id), &index, (index.head.applied_index, index.sha256))
 }
 
-fn check_stored(cluster: &Cluster, blobs: &[BlobId]) -> anyhow::Result<()> {
-    world::count(Group::Check, "index backup has unchanged files");
+fn check_stored(cluster: &SimCluster, blobs: &[BlobId]) -> anyhow::Result<()> {
+    world::count(CounterGroup::Check, "index backup has unchanged files");
     let copies: Vec<_> = cluster.servers().iter().flat_map(|server| checks::copies_on(&server.machine)).collect();
     for blob in blobs {
         ensure!(copies.iter().any(|copy| copy.blob_id == *blob && copy.is_intact), "blob {blob} is on no disk");
@@ -46,7 +46,7 @@ fn check_stored(cluster: &Cluster, blobs: &[BlobId]) -> anyhow::Result<()> {
 }
 
 /// The blobs that the backup names for the files whose current version is still the same.
-fn blobs_of_unchanged_files(index: &Index) -> anyhow::Result<Vec<BlobId>> {
+fn blobs_of_unchanged_files(index: &BackupIndex) -> anyhow::Result<Vec<BlobId>> {
     let current = |row: &[u8]| {
         let entry = Some(Entry::from_bytes(row).ok()?).filter(|entry| !entry.deleted)?;
         entry.file().map(|file| file.current.clone()).filter(|current| !current.marker)
@@ -64,7 +64,7 @@ fn blobs_of_unchanged_files(index: &Index) -> anyhow::Result<Vec<BlobId>> {
     Ok(blobs)
 }
 
-fn collect_blobs(index: &Index, id: ContentId, blobs: &mut Vec<BlobId>) -> anyhow::Result<()> {
+fn collect_blobs(index: &BackupIndex, id: ContentId, blobs: &mut Vec<BlobId>) -> anyhow::Result<()> {
     if let Some(root) = query::content(index, id)?.filter(|content| content.is_patched()) {
         let slices = query::slices(index, id, &(0..root.size()), usize::MAX)?.ok().context("a tree is incomplete")?;
         return slices.iter().try_for_each(|slice| collect_blobs(index, slice.content_id, blobs));

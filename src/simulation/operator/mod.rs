@@ -25,12 +25,12 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::backup::Backups;
-use crate::cluster::Cluster;
-use crate::faults::{Faults, Incident};
-use crate::scenario::{Disaster, Size, one_of};
-use crate::world::{self, Group, millis};
-use ringmaster_client::{ClientError, Directory as Client};
+pub(crate) use self::backup::BackupDriver;
+use crate::cluster::SimCluster;
+use crate::faults::{FaultInjector, Incident};
+use crate::scenario::{Disaster, ScenarioSize, one_of};
+use crate::world::{self, CounterGroup, millis};
+use ringmaster_client::{ClientError, DirectoryClient as Client};
 
 /// How long the administrator's tasks may take after the faults have stopped.
 const TASK_LIMIT: Duration = Duration::from_secs(180);
@@ -82,14 +82,14 @@ tasks! {
     LeaveSafeMode = "leave safe mode",
 }
 
-pub(crate) struct Operator<'a> {
-    cluster: Arc<Cluster>,
-    faults: &'a Faults,
+pub(crate) struct SimOperator<'a> {
+    cluster: Arc<SimCluster>,
+    faults: &'a FaultInjector,
     stop: CancellationToken,
     random: Mutex<Rng>,
     /// The tasks in progress, for the message if one does not finish.
     running: Mutex<BTreeMap<&'static str, u32>>,
-    ring: Mutex<servers::Plan>,
+    ring: Mutex<servers::IntendedRing>,
     /// Held while `copies` or `min_copies` is changed. `changing_policy` is held for the other values.
     changing_copies: tokio::sync::Mutex<()>,
     changing_policy: tokio::sync::Mutex<()>,
@@ -98,15 +98,20 @@ pub(crate) struct Operator<'a> {
     has_entered_safe_mode: std::sync::atomic::AtomicBool,
 }
 
-impl<'a> Operator<'a> {
-    pub(crate) fn new(cluster: &Arc<Cluster>, faults: &'a Faults, stop: &CancellationToken, random: Rng) -> Self {
+impl<'a> SimOperator<'a> {
+    pub(crate) fn new(
+        cluster: &Arc<SimCluster>,
+        faults: &'a FaultInjector,
+        stop: &CancellationToken,
+        random: Rng,
+    ) -> Self {
         Self {
             cluster: Arc::clone(cluster),
             faults,
             stop: stop.clone(),
             random: Mutex::new(random),
             running: Mutex::default(),
-            ring: Mutex::new(servers::Plan::new(&cluster.scenario)),
+            ring: Mutex::new(servers::IntendedRing::new(&cluster.scenario)),
             changing_copies: tokio::sync::Mutex::default(),
             changing_policy: tokio::sync::Mutex::default(),
             investigation: RwLock::default(),
@@ -123,7 +128,11 @@ impl<'a> Operator<'a> {
         let mut next = Box::pin(sleep(millis(&mut random, 0..=mean_interval_ms)));
         let mut tasks = FuturesUnordered::new();
         let scenario = &self.cluster.scenario;
-        if scenario.has_faults && scenario.disaster.is_none() && scenario.size != Size::Tiny && random.u32(..5) == 0 {
+        if scenario.has_faults
+            && scenario.disaster.is_none()
+            && scenario.size != ScenarioSize::Tiny
+            && random.u32(..5) == 0
+        {
             // Late, so that files exist and few reads can reveal the damage first.
             let delay = scenario.duration.mul_f64(0.6 + 0.35 * random.f64());
             tasks.push(self.wait(delay).then(|()| self.perform(Task::LowerCopies)).boxed_local());
@@ -167,13 +176,13 @@ impl<'a> Operator<'a> {
             tasks.extend([AddServer, RemoveServer, AddNode, RemoveNode]);
         }
         let fraction = if scenario.has_faults { one_of(random, [0.0, 0.1, 0.2, 0.2, 0.5]) } else { 0.0 };
-        let fraction = if scenario.size == Size::Tiny { fraction / 3.0 } else { fraction };
+        let fraction = if scenario.size == ScenarioSize::Tiny { fraction / 3.0 } else { fraction };
         tasks.retain(|_| random.f64() < fraction);
         if scenario.has_faults && scenario.disaster.is_none() && random.u32(..12) == 0 {
             // Adding a node leads to joint memberships and snapshot transfers, at which faults are aimed.
             tasks.push(AddNode);
         }
-        if scenario.has_faults && (scenario.most_disks > 1 || scenario.zones > 1) && random.u32(..6) == 0 {
+        if scenario.has_faults && (scenario.max_disks > 1 || scenario.zones > 1) && random.u32(..6) == 0 {
             tasks.push(DrainMachine);
         }
         if scenario.disaster == Some(Disaster::SecondFailure) {
@@ -233,13 +242,13 @@ impl<'a> Operator<'a> {
     /// Counts the task if `work` returns `Some`. `None` means that it was not possible in this state of the cluster.
     async fn track(&self, task: Task, work: impl Future<Output = Option<()>>) {
         note!("operator", "begins: {}", task.name());
-        self.cluster.excuses.begin_faults();
+        self.cluster.waivers.begin_faults();
         *self.running.lock().entry(task.name()).or_default() += 1;
         let outcome = work.await;
         *self.running.lock().entry(task.name()).or_default() -= 1;
         note!("operator", "{}: {}", if outcome.is_some() { "has finished" } else { "gives up" }, task.name());
         if outcome.is_some() {
-            world::count(Group::Administration, task.name());
+            world::count(CounterGroup::Administration, task.name());
         }
     }
 
@@ -268,7 +277,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Repeats a call that has no reason to be refused for long, until it succeeds.
-    async fn insist<T, F>(&self, call: impl Fn(Client) -> F + Clone + Send + 'static) -> T
+    async fn retry_until_ok<T, F>(&self, call: impl Fn(Client) -> F + Clone + Send + 'static) -> T
     where
         T: Send + 'static,
         F: Future<Output = Result<T, ClientError>> + Send + 'static,

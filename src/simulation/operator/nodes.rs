@@ -5,22 +5,22 @@ use std::sync::Arc;
 use fastrand::Rng;
 use tokio::time::sleep;
 
-use super::{Operator, POLL};
-use crate::cluster::{Member, Node};
+use super::{POLL, SimOperator};
+use crate::cluster::{SimMember, SimNode};
 use crate::world::{self, millis};
 use ringmaster_consensus::simulation::state;
-use ringmaster_protocol::admin::{AddMember, RemoveMember, ReplicaCheck};
+use ringmaster_protocol::admin::{AddMemberRequest, RemoveMemberRequest, ReplicaCheckResponse};
 
-const MOST_NODES: usize = 5;
+const MAX_NODES: usize = 5;
 /// Part of the message with which a removed node exits.
 const REMOVED: &str = "was removed from the cluster";
 
-impl Operator<'_> {
+impl SimOperator<'_> {
     /// Half of the time, this is the first step of moving a node to another machine.
     pub(super) async fn grow_directory(&self, random: &mut Rng) -> Option<()> {
         let _permit = self.faults.directory_permit()?;
         let old = self.cluster.nodes();
-        if old.len() >= MOST_NODES {
+        if old.len() >= MAX_NODES {
             return None;
         }
         self.add_node().await;
@@ -30,7 +30,7 @@ impl Operator<'_> {
             let _off = (old.len() > 1).then(|| {
                 note!(leaving.machine.name, "is switched off");
                 leaving.machine.kill();
-                self.faults.supervisor.hold(&Member::from(leaving))
+                self.faults.supervisor.hold(&SimMember::from(leaving))
             });
             self.remove_node(leaving, random).await;
         }
@@ -45,7 +45,7 @@ impl Operator<'_> {
         Some(())
     }
 
-    pub(super) async fn replace_node(&self, node: &Arc<Node>, random: &mut Rng) -> Option<()> {
+    pub(super) async fn replace_node(&self, node: &Arc<SimNode>, random: &mut Rng) -> Option<()> {
         self.wait(millis(random, 0..=2000)).await;
         self.cluster.retire(&node.machine);
         self.remove_node(node, random).await;
@@ -55,14 +55,15 @@ impl Operator<'_> {
 
     pub(super) async fn add_node(&self) {
         let node = self.cluster.new_node();
-        self.faults.supervisor.revive(&Member::from(&node));
-        self.faults.focus_on(&Member::from(&node));
-        let member = AddMember { node_id: node.id, url: node.url(), peer: node.member().peer.as_str().to_owned() };
-        let add = move |client: ringmaster_client::Directory| {
+        self.faults.supervisor.revive(&SimMember::from(&node));
+        self.faults.focus_on(&SimMember::from(&node));
+        let member =
+            AddMemberRequest { node_id: node.id, url: node.url(), peer: node.member().peer.as_str().to_owned() };
+        let add = move |client: ringmaster_client::DirectoryClient| {
             let member = member.clone();
             async move { client.add_member(&member).await }
         };
-        while !self.insist(add.clone()).await.done {}
+        while !self.retry_until_ok(add.clone()).await.done {}
         self.check_is_voter(node.id);
         self.cluster.update_configurations();
     }
@@ -86,18 +87,18 @@ impl Operator<'_> {
     }
 
     /// Stops the node as soon as the API reports that it was removed, or lets it stop by itself.
-    async fn remove_node(&self, node: &Arc<Node>, random: &mut Rng) {
+    async fn remove_node(&self, node: &Arc<SimNode>, random: &mut Rng) {
         note!("operator", "removes node {}", node.id);
-        self.faults.supervisor.expect_failure(&Member::from(node), Some(REMOVED));
+        self.faults.supervisor.expect_failure(&SimMember::from(node), Some(REMOVED));
         let node_id = node.id;
-        let remove = move |client: ringmaster_client::Directory| async move {
-            client.remove_member(&RemoveMember { node_id, force: false }).await
+        let remove = move |client: ringmaster_client::DirectoryClient| async move {
+            client.remove_member(&RemoveMemberRequest { node_id, force: false }).await
         };
-        while !self.insist(remove).await.done {}
+        while !self.retry_until_ok(remove).await.done {}
         if random.bool() {
             self.wait(millis(random, 0..=1500)).await;
         }
-        self.faults.supervisor.has_failed_as_expected(&Member::from(node));
+        self.faults.supervisor.has_failed_as_expected(&SimMember::from(node));
         self.cluster.retire(&node.machine);
         self.cluster.update_configurations();
     }
@@ -108,7 +109,7 @@ impl Operator<'_> {
     }
 
     /// Runs `cluster check` until every reachable node has a result. `None` if it takes too long.
-    pub(super) async fn check_replicas(&self) -> Option<ReplicaCheck> {
+    pub(super) async fn check_replicas(&self) -> Option<ReplicaCheckResponse> {
         self.call(|client| async move { client.start_replica_check().await }).await.ok()?;
         for _ in 0..10 {
             sleep(POLL).await;

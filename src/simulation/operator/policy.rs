@@ -4,27 +4,27 @@ use fastrand::Rng;
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::Operator;
+use super::SimOperator;
 use crate::scenario::one_of;
 use crate::world::{self, millis};
 use ringmaster_protocol::admin::{FullPolicy, FullPolicyChange};
 
 /// The simulated clusters are too small for more.
-const MOST_COPIES: u64 = 4;
+const MAX_COPIES: u64 = 4;
 
-impl Operator<'_> {
+impl SimOperator<'_> {
     pub(super) async fn change_copies(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.changing_copies.try_lock().ok()?;
+        let _guard = self.changing_copies.try_lock().ok()?;
         let mut change = FullPolicyChange::default();
         if random.u32(..5) == 0 {
             // More than the servers can hold, which blocks drains until it is lowered again.
-            change.base.copies = Some(self.cluster.servers().len().min(MOST_COPIES as usize) as u32 + 1);
+            change.base.copies = Some(self.cluster.servers().len().min(MAX_COPIES as usize) as u32 + 1);
             self.apply(vec![change.clone()], random).await;
             self.wait(millis(random, 0..=4000)).await;
         }
         let copies = {
             let mut plan = self.ring.lock();
-            let copies = random.u64(1..=plan.servers.clamp(1, MOST_COPIES)) as u32;
+            let copies = random.u64(1..=plan.servers.clamp(1, MAX_COPIES)) as u32;
             plan.copies = plan.copies.max(copies);
             copies
         };
@@ -38,7 +38,7 @@ impl Operator<'_> {
 
     /// Goes down to one copy while some have damage that nobody has noticed.
     pub(super) async fn lower_copies(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.changing_copies.try_lock().ok()?;
+        let _guard = self.changing_copies.try_lock().ok()?;
         self.faults.rot_now(random)?;
         let mut change = FullPolicyChange::default();
         change.base.copies = Some(1);
@@ -49,7 +49,7 @@ impl Operator<'_> {
 
     /// Changes different values at the same time. None of them alters what clients can observe.
     pub(super) async fn change_policy(&self, random: &mut Rng) -> Option<()> {
-        let _alone = self.changing_policy.try_lock().ok()?;
+        let _guard = self.changing_policy.try_lock().ok()?;
         let timers = &self.cluster.scenario.timers;
         let mut changes = vec![FullPolicyChange::default(); 4];
         changes[0].base.garbage_linger_ms = Some(timers.linger.as_millis() as u64 + random.u64(0..200));
@@ -68,7 +68,7 @@ impl Operator<'_> {
             async move {
                 sleep(delay).await;
                 note!("operator", "sets the policy: {}", serde_json::to_string(&change).unwrap_or_default());
-                self.insist(move |client| {
+                self.retry_until_ok(move |client| {
                     let change = change.clone();
                     async move { client.set_full_policy(&change).await }
                 })
@@ -76,8 +76,8 @@ impl Operator<'_> {
             }
         });
         join_all(requests.collect::<Vec<_>>()).await;
-        let policy = self.insist(|client| async move { client.full_policy().await }).await;
-        let excuses = &self.cluster.excuses;
+        let policy = self.retry_until_ok(|client| async move { client.full_policy().await }).await;
+        let excuses = &self.cluster.waivers;
         if let Some(lost) = changes.iter().find(|change| !has_effect(change, &policy))
             && excuses.rewinds().is_empty()
             && excuses.divergence().is_none()

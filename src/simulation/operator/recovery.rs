@@ -10,12 +10,12 @@ use fastrand::Rng;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::{Operator, POLL, index_restore, safe_mode};
+use super::{POLL, SimOperator, index_restore, safe_mode};
 use crate::checks::has_wrong_state;
-use crate::cluster::{DATA_DIR, Member, Node, happens_within};
-use crate::faults::Calm;
+use crate::cluster::{DATA_DIR, SimMember, SimNode, happens_within};
+use crate::faults::FaultPauseGuard;
 use crate::world::{self, millis};
-use ringmaster_consensus::recovery::{self, Recovery};
+use ringmaster_consensus::recovery::{self, PreparedRecovery};
 use ringmaster_domain::safe_mode::SafeModeReason;
 use ringmaster_domain::{Generation, NodeId, WallTime};
 use ringmaster_platform::clock::SharedClock;
@@ -30,22 +30,22 @@ const SUPERSEDED: &str = "recovered without this node";
 /// Checks that may fail before the operator concludes that no quorum decides which node is faulty.
 const CHECKS_BEFORE_INTERVENTION: u32 = 5;
 
-impl Operator<'_> {
+impl SimOperator<'_> {
     pub(super) async fn recover_quorum(
         &self,
-        survivor: &Arc<Node>,
-        lost: &[Arc<Node>],
+        survivor: &Arc<SimNode>,
+        lost: &[Arc<SimNode>],
         backup: Option<Vec<u8>>,
         random: &mut Rng,
     ) -> Option<()> {
         let investigation = self.investigation.read().await;
         self.wait(millis(random, 0..=2000)).await;
-        let member = Member::from(survivor);
+        let member = SimMember::from(survivor);
         let off = self.faults.supervisor.stop(&member).await;
         if let Some(backup) = &backup {
             index_restore::install(&self.cluster, survivor, backup);
         }
-        self.cluster.excuses.end_old_timeline();
+        self.cluster.waivers.end_old_timeline();
         loop {
             while self.faults.supervisor.has_disk_fault(&member) {
                 sleep(POLL).await;
@@ -80,8 +80,8 @@ impl Operator<'_> {
     }
 
     /// A node of the old generation is no quorum by itself, so it must not be able to do harm.
-    async fn let_old_node_return(&self, node: &Arc<Node>) {
-        let member = Member::from(node);
+    async fn let_old_node_return(&self, node: &Arc<SimNode>) {
+        let member = SimMember::from(node);
         self.faults.supervisor.expect_failure(&member, Some(SUPERSEDED));
         node.start();
         happens_within(SUPERSEDED_LIMIT, || !node.is_running()).await;
@@ -89,7 +89,7 @@ impl Operator<'_> {
         self.faults.supervisor.has_failed_as_expected(&member);
     }
 
-    pub(super) async fn accept_rollback(&self, calm: Calm) -> Option<()> {
+    pub(super) async fn accept_rollback(&self, calm: FaultPauseGuard) -> Option<()> {
         let _investigation = self.investigation.read().await;
         let is_detected = || safe_mode::causes().iter().any(|cause| cause.reason == SafeModeReason::DirectoryBehind);
         if !happens_within(DETECTION_LIMIT, is_detected).await {
@@ -107,7 +107,7 @@ impl Operator<'_> {
     }
 
     /// Follows "Comparing replicas" in the manual. The operator notices late, so that the node has time to do harm.
-    pub(super) async fn resolve_divergence(&self, node: &Arc<Node>, random: &mut Rng) -> Option<()> {
+    pub(super) async fn resolve_divergence(&self, node: &Arc<SimNode>, random: &mut Rng) -> Option<()> {
         let _investigation = self.investigation.read().await;
         let suspects = Mutex::new(BTreeMap::from([(node.id, Arc::clone(node))]));
         let all_suspects = || suspects.lock().clone().into_values();
@@ -137,7 +137,7 @@ impl Operator<'_> {
             loop {
                 sleep(POLL).await;
                 for node in all_suspects() {
-                    if self.faults.supervisor.has_failed_as_expected(&Member::from(&node)) {
+                    if self.faults.supervisor.has_failed_as_expected(&SimMember::from(&node)) {
                         self.move_states_aside(&[node]).await;
                     }
                 }
@@ -148,23 +148,23 @@ impl Operator<'_> {
             () = reviving => {}
         }
         for node in all_suspects() {
-            self.faults.supervisor.expect_failure(&Member::from(&node), None);
+            self.faults.supervisor.expect_failure(&SimMember::from(&node), None);
         }
         Some(())
     }
 
     /// None of the nodes starts again before all have stopped.
-    async fn move_states_aside(&self, nodes: &[Arc<Node>]) {
+    async fn move_states_aside(&self, nodes: &[Arc<SimNode>]) {
         let mut off = Vec::new();
         for node in nodes {
-            off.push(self.faults.supervisor.stop(&Member::from(node)).await);
+            off.push(self.faults.supervisor.stop(&SimMember::from(node)).await);
         }
         for node in nodes {
             self.move_state_aside(node);
         }
     }
 
-    fn move_state_aside(&self, node: &Arc<Node>) {
+    fn move_state_aside(&self, node: &Arc<SimNode>) {
         note!("operator", "moves the state of node {} aside", node.id);
         let (data, suffix) = (Path::new(DATA_DIR), world::now().as_millis());
         node.machine.disk.inspect(|| {
@@ -173,17 +173,17 @@ impl Operator<'_> {
                 let _ = fs::rename(data.join(folder), data.join(format!("{folder}.{suffix}")));
             }
         });
-        self.faults.supervisor.expect_failure(&Member::from(node), Some(""));
+        self.faults.supervisor.expect_failure(&SimMember::from(node), Some(""));
     }
 }
 
 /// As `ringmaster cluster recover --yes`, or `restore --index-only` if the node has no data. It omits the survey of the
 /// file servers, because they all have the survivor's generation.
-fn recover(node: &Node) -> anyhow::Result<()> {
+fn recover(node: &SimNode) -> anyhow::Result<()> {
     let folder = Path::new(DATA_DIR);
-    let prepared = match recovery::standing(folder)? {
+    let prepared = match recovery::read_status(folder)? {
         Some(standing) if standing.unfinished => return recovery::finish(folder).map(drop),
-        Some(_) => Recovery::of_node(folder, false)?,
+        Some(_) => PreparedRecovery::from_node(folder, false)?,
         None => index_restore::load(node)?,
     };
     let summary = prepared.summary();
@@ -196,6 +196,6 @@ fn recover(node: &Node) -> anyhow::Result<()> {
     let clock = SharedClock::system();
     let generation = Generation::after(summary.counter, clock.random_u128()).context("no generation is left")?;
     let peer = node.member().peer.as_str().to_owned();
-    let own = ringmaster_consensus::Member { id: NodeId(node.id), url: node.url(), peer };
+    let own = ringmaster_consensus::ClusterMember { id: NodeId(node.id), url: node.url(), peer };
     prepared.commit(generation, own, WallTime(clock.wall_ms())).map(drop)
 }

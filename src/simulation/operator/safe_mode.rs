@@ -5,16 +5,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use fastrand::Rng;
 use tokio::time::sleep;
 
-use super::{Operator, POLL, Task};
+use super::{POLL, SimOperator, Task};
 use crate::checks;
 use crate::scenario::Disaster;
 use crate::world::{self, millis};
 use ringmaster_domain::query;
-use ringmaster_domain::safe_mode::{self, Cause, SafeModeReason};
-use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
+use ringmaster_domain::safe_mode::{self, SafeModeReason, SafeModeTrigger};
+use ringmaster_protocol::safe_mode::{SafeModeChange, SafeModeResponse};
 
 /// Why safe mode is on. This stands for the alert, which costs no request.
-pub(super) fn causes() -> Vec<Cause> {
+pub(super) fn causes() -> Vec<SafeModeTrigger> {
     checks::with_committed(|store| safe_mode::causes(store).unwrap_or_default())
 }
 
@@ -22,28 +22,28 @@ fn has_unconfirmed_orphans() -> bool {
     checks::with_committed(|store| query::pending_deletions(store).is_ok_and(|pending| pending.unconfirmed_orphans > 0))
 }
 
-impl Operator<'_> {
-    /// Leaves safe mode whenever it is on and no task needs it. Runs until it is dropped, because late orphans can turn it
-    /// on during the final checks.
+impl SimOperator<'_> {
+    /// Leaves safe mode whenever it is on and no task needs it. Runs until it is dropped, because late orphans can turn
+    /// it on during the final checks.
     pub(crate) async fn attend(&self) {
         loop {
             sleep(POLL).await;
             let causes = causes();
-            if let Some(Cause { reason, detail }) = causes.iter().find(|cause| !self.explains(cause.reason)) {
+            if let Some(SafeModeTrigger { reason, detail }) = causes.iter().find(|cause| !self.explains(cause.reason)) {
                 world::fail(&format!("safe mode without a cause: {reason:?}"), detail);
             }
             if !causes.is_empty() && self.may_leave() {
                 self.track(Task::LeaveSafeMode, self.leave_safe_mode()).await;
             } else if has_unconfirmed_orphans() && self.may_leave() {
                 // This accepts no cause, so it cannot end a safe mode that has begun meanwhile.
-                let confirmation = SafeModeChange::off(&SafeMode::default());
+                let confirmation = SafeModeChange::off(&SafeModeResponse::default());
                 _ = self.cluster.as_admin(|client| async move { client.set_safe_mode(&confirmation).await }).await;
             }
         }
     }
 
     fn explains(&self, reason: SafeModeReason) -> bool {
-        let excuses = &self.cluster.excuses;
+        let excuses = &self.cluster.waivers;
         let has_rewound = |disaster| self.cluster.scenario.disaster == Some(disaster) && !excuses.rewinds().is_empty();
         match reason {
             SafeModeReason::Operator => self.has_entered_safe_mode.load(Relaxed),
@@ -71,7 +71,7 @@ impl Operator<'_> {
             .iter()
             .any(|cause| ["recovered", "index_restored", "directory_behind"].contains(&cause.reason.as_str()))
         {
-            self.cluster.excuses.accept_rewind();
+            self.cluster.waivers.accept_rewind();
         }
         let off = SafeModeChange::off(&seen);
         self.cluster.as_admin(|client| async move { client.set_safe_mode(&off).await }).await.ok().map(drop)

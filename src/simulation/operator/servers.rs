@@ -7,24 +7,24 @@ use std::time::Duration;
 use fastrand::Rng;
 use tokio::time::sleep;
 
-use super::{Operator, POLL};
+use super::{POLL, SimOperator};
 use crate::checks;
-use crate::cluster::{Member, Server};
+use crate::cluster::{SimFileServer, SimMember};
 use crate::scenario::{Scenario, WEEK};
 use crate::world::{self, millis};
-use ringmaster_protocol::admin::{Drain, JoinTokenAsked, Restart};
-use ringmaster_protocol::api::{ServerInfo, ServerState};
+use ringmaster_protocol::admin::{DrainRequest, JoinTokenRequest, RestartRequest};
+use ringmaster_protocol::api::{ServerInfo, ServerStateName};
 use ringmaster_protocol::problem::Code;
 use ringmaster_types::ServerId;
 
 /// File servers that a run may gain, apart from replacements for lost ones.
-const MOST_ADDED: u32 = 3;
+const MAX_ADDED_SERVERS: u32 = 3;
 /// How long a server that holds the last copies of an unreadable blob is waited for. It cannot be emptied.
 const BLOCKED_LIMIT: Duration = Duration::from_secs(10);
 
 /// The ring that the administrator is working towards, so that concurrent tasks never leave fewer file servers than
 /// `copies`.
-pub(super) struct Plan {
+pub(super) struct IntendedRing {
     /// A lower bound for the machines that stay, including the replacements for lost ones.
     pub servers: u64,
     /// The highest value that `copies` may have now.
@@ -33,18 +33,18 @@ pub(super) struct Plan {
     spare_machines: u32,
 }
 
-impl Plan {
+impl IntendedRing {
     pub(super) const fn new(scenario: &Scenario) -> Self {
         Self {
             servers: scenario.servers,
             copies: scenario.storage.copies,
             draining: BTreeSet::new(),
-            spare_machines: MOST_ADDED,
+            spare_machines: MAX_ADDED_SERVERS,
         }
     }
 }
 
-impl Operator<'_> {
+impl SimOperator<'_> {
     pub(super) async fn grow_ring(&self) -> Option<()> {
         {
             let mut plan = self.ring.lock();
@@ -56,11 +56,11 @@ impl Operator<'_> {
     }
 
     async fn add_server(&self) {
-        let asked = || JoinTokenAsked { ttl_ms: Some(WEEK.as_millis() as u64), replace: None };
-        let made = self.insist(move |client| async move { client.join_token(&asked()).await }).await;
-        let server = self.cluster.new_server(made.token, 1);
-        self.faults.supervisor.revive(&Member::from(&server));
-        self.faults.focus_on(&Member::from(&server));
+        let request = || JoinTokenRequest { ttl_ms: Some(WEEK.as_millis() as u64), replace: None };
+        let created = self.retry_until_ok(move |client| async move { client.join_token(&request()).await }).await;
+        let server = self.cluster.new_server(created.token, 1);
+        self.faults.supervisor.revive(&SimMember::from(&server));
+        self.faults.focus_on(&SimMember::from(&server));
         while server.id().is_none() {
             sleep(POLL).await;
         }
@@ -81,9 +81,9 @@ impl Operator<'_> {
         while !self.cluster.is_retired(&server.machine) {
             if self.keep_draining(id).await?.drained && !self.cluster.is_retired(&server.machine) {
                 checks::switching_off(&server.machine);
-                let off = self.faults.supervisor.hold(&Member::from(&server));
+                let off = self.faults.supervisor.hold(&SimMember::from(&server));
                 if random.bool() {
-                    self.faults.supervisor.stop(&Member::from(&server)).await;
+                    self.faults.supervisor.stop(&SimMember::from(&server)).await;
                 }
                 self.cluster.retire(&server.machine);
                 // The machine may have other drives.
@@ -125,24 +125,24 @@ impl Operator<'_> {
         Some(())
     }
 
-    fn choose_for_drain(&self, random: &mut Rng) -> Option<(Arc<Server>, ServerId)> {
+    fn choose_for_drain(&self, random: &mut Rng) -> Option<(Arc<SimFileServer>, ServerId)> {
         let server = random.choice(self.cluster.servers())?;
         let id = server.id().filter(|id| self.ring.lock().draining.insert(*id))?;
-        self.faults.focus_on(&Member::from(&server));
+        self.faults.focus_on(&SimMember::from(&server));
         self.faults.before_copies_are_dropped(random);
         Some((server, id))
     }
 
     /// The server as `ring status` shows it, once its drain has begun. `None` if it has been removed.
     async fn keep_draining(&self, id: ServerId) -> Option<ServerInfo> {
-        let shown = self.servers_shown().await.into_iter().find(|server| server.server_id == id.0)?;
+        let shown = self.list_servers().await.into_iter().find(|server| server.server_id == id.0)?;
         if shown.leaving { Some(shown) } else { self.drain(id, false).await }
     }
 
     async fn drain(&self, id: ServerId, cancel: bool) -> Option<ServerInfo> {
         note!("operator", "{} file server {id}", if cancel { "cancels the drain of" } else { "drains" });
         loop {
-            let drain = move || Drain { server_id: id.0, cancel };
+            let drain = move || DrainRequest { server_id: id.0, cancel };
             match self.call(move |client| async move { client.drain(&drain()).await }).await {
                 Ok(server) => return Some(server),
                 Err(error) if error.code() == Some(Code::NotFound) => return None,
@@ -159,7 +159,7 @@ impl Operator<'_> {
     /// Cancels the drains that a rewind of the index has brought back.
     pub(super) async fn cancel_drains(&self) {
         if self.cluster.scenario.rewinds() {
-            for server in self.servers_shown().await.iter().filter(|server| server.leaving) {
+            for server in self.list_servers().await.iter().filter(|server| server.leaving) {
                 self.cancel_drain(ServerId(server.server_id)).await;
             }
         }
@@ -186,20 +186,22 @@ impl Operator<'_> {
     }
 
     fn may_be_blocked(&self, since: Duration) -> bool {
-        self.stop.is_cancelled() && self.cluster.excuses.has_unreadable_blobs() && world::now() > since + BLOCKED_LIMIT
+        self.stop.is_cancelled() && self.cluster.waivers.has_unreadable_blobs() && world::now() > since + BLOCKED_LIMIT
     }
 
     pub(super) async fn restart_server(&self, random: &mut Rng) -> Option<()> {
         let server = random.choice(self.cluster.servers())?;
         let (server_id, within_ms) = (server.id()?.0, random.u64(500..=5000));
-        let announced = self.call(move |client| async move { client.restart(&Restart { server_id, within_ms }).await });
+        let announced =
+            self.call(move |client| async move { client.restart(&RestartRequest { server_id, within_ms }).await });
         announced.await.ok()?;
-        let _off = self.faults.supervisor.stop(&Member::from(&server)).await;
+        let _off = self.faults.supervisor.stop(&SimMember::from(&server)).await;
         self.wait(millis(random, 0..=4000)).await;
         Some(())
     }
 
-    /// Restarts the file servers that missed the replacement of every node they knew, with the current `cluster.directory`.
+    /// Restarts the file servers that missed the replacement of every node they knew, with the current
+    /// `cluster.directory`.
     pub(super) async fn restart_stranded_servers(&self) {
         while self.faults.directory_permit().is_none() {
             sleep(POLL).await;
@@ -210,10 +212,10 @@ impl Operator<'_> {
                 sleep(self.cluster.scenario.timers.dead_after * 2).await;
                 let is_up = |shown: &ServerInfo| {
                     Some(ServerId(shown.server_id)) == server.id()
-                        && matches!(shown.state, ServerState::Up | ServerState::Draining)
+                        && matches!(shown.state, ServerStateName::Up | ServerStateName::Draining)
                 };
-                if !self.servers_shown().await.iter().any(is_up) {
-                    self.faults.supervisor.stop(&Member::from(&server)).await;
+                if !self.list_servers().await.iter().any(is_up) {
+                    self.faults.supervisor.stop(&SimMember::from(&server)).await;
                 }
             }
         }
@@ -228,7 +230,7 @@ impl Operator<'_> {
         self.call(|client| async move { client.scrub(None).await }).await.ok().map(drop)
     }
 
-    async fn servers_shown(&self) -> Vec<ServerInfo> {
-        self.insist(|client| async move { client.ring().await }).await.servers
+    async fn list_servers(&self) -> Vec<ServerInfo> {
+        self.retry_until_ok(|client| async move { client.ring().await }).await.servers
     }
 }

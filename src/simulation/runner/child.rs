@@ -8,8 +8,8 @@ use anyhow::{Context as _, ensure};
 use rustix::process::{Pid, WaitOptions, WaitStatus};
 
 use super::log;
-use super::seed::{self, Outcome, Variation};
-use crate::world::Detail;
+use super::seed::{self, SeedOutcome, SeedVariation};
+use crate::world::TimelineDetail;
 
 unsafe extern "C" {
     fn fork() -> i32;
@@ -19,24 +19,24 @@ unsafe extern "C" {
 /// The parent reads an outcome after its child has ended, so it must fit into the 64 KiB of a pipe.
 const MESSAGE_CHARS: usize = 2000;
 
-pub(super) struct Child {
+pub(super) struct SeedProcess {
     pid: Pid,
     seed: u64,
     outcome: PipeReader,
 }
 
 /// The calling process must have only one thread.
-pub(super) fn start(seed: u64, variation: &Variation) -> anyhow::Result<Child> {
+pub(super) fn start(seed: u64, variation: &SeedVariation) -> anyhow::Result<SeedProcess> {
     let (outcome, mut pipe) = io::pipe().context("cannot create a pipe")?;
     // SAFETY: the runner starts no thread in the parent, so the child inherits no lock that another thread holds.
     let pid = unsafe { fork() };
     ensure!(pid >= 0, "cannot start a child process: {}", io::Error::last_os_error());
     if let Some(pid) = Pid::from_raw(pid) {
-        return Ok(Child { pid, seed, outcome });
+        return Ok(SeedProcess { pid, seed, outcome });
     }
     log::install(Default::default());
-    let mut outcome = seed::run(seed, variation, Detail::Nothing)
-        .unwrap_or_else(|error| Outcome::failed(seed, "crash", format!("{error:#}")));
+    let mut outcome = seed::run(seed, variation, TimelineDetail::Nothing)
+        .unwrap_or_else(|error| SeedOutcome::failed(seed, "crash", format!("{error:#}")));
     if let Some(failure) = &mut outcome.failure {
         failure.message = failure.message.chars().take(MESSAGE_CHARS).collect();
     }
@@ -45,7 +45,7 @@ pub(super) fn start(seed: u64, variation: &Variation) -> anyhow::Result<Child> {
 }
 
 /// Waits until one of `children` ends, and removes it.
-pub(super) fn next_outcome(children: &mut Vec<Child>) -> anyhow::Result<Outcome> {
+pub(super) fn next_outcome(children: &mut Vec<SeedProcess>) -> anyhow::Result<SeedOutcome> {
     loop {
         let ended = rustix::process::wait(WaitOptions::empty()).context("cannot wait for a child process")?;
         if let Some((pid, status)) = ended
@@ -56,11 +56,11 @@ pub(super) fn next_outcome(children: &mut Vec<Child>) -> anyhow::Result<Outcome>
     }
 }
 
-impl Child {
-    fn finish(mut self, status: WaitStatus) -> anyhow::Result<Outcome> {
+impl SeedProcess {
+    fn finish(mut self, status: WaitStatus) -> anyhow::Result<SeedOutcome> {
         let mut json = Vec::new();
         self.outcome.read_to_end(&mut json).context("cannot read from a child process")?;
-        let crashed = |_| Outcome::failed(self.seed, "crash", format!("the process ended with {status:?}"));
+        let crashed = |_| SeedOutcome::failed(self.seed, "crash", format!("the process ended with {status:?}"));
         Ok(serde_json::from_slice(&json).unwrap_or_else(crashed))
     }
 }

@@ -6,30 +6,35 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use fastrand::Rng;
 
-use crate::world::{self, Group};
+use crate::world::{self, CounterGroup};
 use crate::{checks, faults};
 use ringmaster_consensus::simulation as consensus;
 use ringmaster_directory::simulation as directory;
 use ringmaster_domain::simulation as domain;
 use ringmaster_fileserver::simulation as fileserver;
 use ringmaster_types::injected_bug::{self, InjectedBug};
-use ringmaster_types::simulation::{self, Hooks};
+use ringmaster_types::simulation::{self, SimulationHooks};
 
 pub(super) fn bug_names() -> Vec<&'static str> {
     let simulated = [
-        consensus::Bug::NAMES,
-        directory::Bug::NAMES,
-        fileserver::Bug::NAMES,
+        consensus::ConsensusBug::NAMES,
+        directory::DirectoryBug::NAMES,
+        fileserver::FileServerBug::NAMES,
         domain::RedundancyBug::NAMES,
-        domain::Bug::NAMES,
+        domain::HealthBug::NAMES,
     ]
     .concat();
     simulated.into_iter().chain(InjectedBug::all().map(InjectedBug::name)).collect()
 }
 
 pub(super) fn rare_paths() -> Vec<&'static str> {
-    [consensus::RarePath::NAMES, directory::RarePath::NAMES, domain::RarePath::NAMES, fileserver::RarePath::NAMES]
-        .concat()
+    [
+        consensus::ConsensusRarePath::NAMES,
+        directory::DirectoryRarePath::NAMES,
+        domain::DomainRarePath::NAMES,
+        fileserver::FileServerRarePath::NAMES,
+    ]
+    .concat()
 }
 
 static ENTROPY: AtomicU64 = AtomicU64::new(0);
@@ -51,14 +56,14 @@ struct SeedHooks {
     bugs: Vec<String>,
 }
 
-impl Hooks for SeedHooks {
+impl SimulationHooks for SeedHooks {
     fn is_injected(&self, bug: &'static str) -> bool {
         self.bugs.iter().any(|name| name == bug)
     }
 
     fn reached(&self, path: &'static str) {
         if !checks::is_checking() {
-            world::count(Group::RarePath, path);
+            world::count(CounterGroup::RarePath, path);
             faults::reached(path);
         }
     }

@@ -16,7 +16,7 @@ const BUG: &str = "this is a bug";
 pub(super) fn install(filter: Targets) {
     // Errors are always examined, so that a filter cannot change the verdict.
     let filter = if filter.default_level().is_some() { filter } else { filter.with_default(Level::ERROR) };
-    tracing_subscriber::registry().with(filter).with(Timeline).init();
+    tracing_subscriber::registry().with(filter).with(TimelineLayer).init();
     std::panic::set_hook(Box::new(|panic| {
         if let Some(who) = running() {
             let place = panic.location().map(ToString::to_string).unwrap_or_default();
@@ -37,13 +37,13 @@ fn running() -> Option<String> {
     }
 }
 
-struct Timeline;
+struct TimelineLayer;
 
-impl<S: Subscriber> Layer<S> for Timeline {
+impl<S: Subscriber> Layer<S> for TimelineLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         // The checks run production code, too.
         let Some(who) = running().filter(|_| !checks::is_checking()) else { return };
-        let (level, mut line) = (*event.metadata().level(), Line::default());
+        let (level, mut line) = (*event.metadata().level(), TimelineLine::default());
         event.record(&mut line);
         note!(who, "{level} {}{}", line.message, line.fields);
         if level == Level::ERROR && (line.message.contains(BUG) || line.fields.contains(BUG)) {
@@ -53,12 +53,12 @@ impl<S: Subscriber> Layer<S> for Timeline {
 }
 
 #[derive(Default)]
-struct Line {
+struct TimelineLine {
     message: String,
     fields: String,
 }
 
-impl Visit for Line {
+impl Visit for TimelineLine {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         // Writing to a string cannot fail.
         _ = match field.name() {

@@ -16,18 +16,18 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Parser;
 
-use self::batch::Batch;
+use self::batch::SeedBatch;
 pub use self::hooks::entropy_byte;
-use self::report::Report;
-use self::seed::Variation;
-use crate::world::Detail;
+use self::report::SeedBatchReport;
+use self::seed::SeedVariation;
+use crate::world::TimelineDetail;
 
 /// Runs a whole Ringmaster cluster and its clients in simulated time, with faults, and checks the guarantees.
 ///
 /// Without --seed it runs fresh seeds. The exit status is 1 if a seed fails.
 #[derive(Debug, Parser)]
 #[command(name = "scripts/simulate")]
-struct Arguments {
+struct SimulateArgs {
     /// Replay one seed and print its timeline
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "duration", "from", "trials", "twice"])]
     seed: Option<u64>,
@@ -60,14 +60,14 @@ struct Arguments {
     #[arg(long)]
     counters: bool,
     #[command(flatten)]
-    variation: Variation,
+    variation: SeedVariation,
 }
 
 const DEFAULT_SEEDS: u64 = 1000;
 
 /// The `main` of the `simulate` program.
 pub fn main() -> ExitCode {
-    match execute(Arguments::parse()) {
+    match execute(SimulateArgs::parse()) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -78,8 +78,8 @@ pub fn main() -> ExitCode {
 }
 
 /// Returns whether everything passed.
-fn execute(arguments: Arguments) -> anyhow::Result<bool> {
-    let Arguments { seeds, duration, variation, .. } = &arguments;
+fn execute(arguments: SimulateArgs) -> anyhow::Result<bool> {
+    let SimulateArgs { seeds, duration, variation, .. } = &arguments;
     for bug in &variation.bugs {
         let known = hooks::bug_names();
         ensure!(known.contains(&bug.as_str()), "unknown bug \"{bug}\": the valid names are {}", known.join(", "));
@@ -90,7 +90,7 @@ fn execute(arguments: Arguments) -> anyhow::Result<bool> {
     if let Some(seed) = arguments.seed {
         return replay(seed, &arguments);
     }
-    let batch = Batch {
+    let batch = SeedBatch {
         from: arguments.from.map_or_else(fresh_seed, Ok)?,
         seeds: seeds.unwrap_or(if duration.is_some() { u64::MAX } else { DEFAULT_SEEDS }),
         duration: duration.unwrap_or(Duration::MAX),
@@ -102,15 +102,18 @@ fn execute(arguments: Arguments) -> anyhow::Result<bool> {
     if let Some(filter) = &arguments.trials {
         return trials::run(&batch, filter);
     }
-    let mut report = Report::new(&batch);
+    let mut report = SeedBatchReport::new(&batch);
     batch.run(|outcome| report.add(outcome))?;
     Ok(report.print(arguments.counters))
 }
 
-fn replay(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
+fn replay(seed: u64, arguments: &SimulateArgs) -> anyhow::Result<bool> {
     log::install(arguments.log.clone());
-    let outcome =
-        seed::run(seed, &arguments.variation, if arguments.verbose { Detail::Everything } else { Detail::Events })?;
+    let outcome = seed::run(
+        seed,
+        &arguments.variation,
+        if arguments.verbose { TimelineDetail::Everything } else { TimelineDetail::Events },
+    )?;
     match &outcome.failure {
         Some(failure) => println!("seed {seed} failed the check \"{}\": {}", failure.check, failure.message),
         None => println!("seed {seed} passed"),

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::batch::Batch;
+use super::batch::SeedBatch;
 use super::hooks;
-use super::seed::{Outcome, Variation};
-use crate::world::Group;
+use super::seed::{SeedOutcome, SeedVariation};
+use crate::world::CounterGroup;
 use crate::{checks, faults, network, operator, workload};
 
 /// A batch of this many seeds must reach every expected counter.
@@ -16,43 +16,43 @@ const SHOWN_FAILURES: u64 = 3;
 const SHOWN_MESSAGE_CHARS: usize = 300;
 const PROGRESS: Duration = Duration::from_secs(60);
 
-pub(super) struct Report {
-    variation: Variation,
+pub(super) struct SeedBatchReport {
+    variation: SeedVariation,
     from: u64,
     begun: Instant,
     progress_at: Instant,
     seeds: u64,
     simulated: Duration,
-    failures: BTreeMap<String, Failures>,
-    counters: BTreeMap<(Group, String), Counter>,
+    failures: BTreeMap<String, FailingSeeds>,
+    counters: BTreeMap<(CounterGroup, String), CounterTotals>,
 }
 
-struct Failures {
+struct FailingSeeds {
     seeds: u64,
     /// The simulated time and the seed of the shortest failing run.
     shortest: (Duration, u64),
 }
 
 #[derive(Default)]
-struct Counter {
+struct CounterTotals {
     total: u64,
     seeds: u64,
 }
 
 /// The counters that a long run must reach.
-fn expected() -> impl Iterator<Item = (Group, &'static str)> {
+fn expected() -> impl Iterator<Item = (CounterGroup, &'static str)> {
     let groups = [
-        (Group::Operation, workload::EXPECTED.to_vec()),
-        (Group::Administration, operator::EXPECTED.to_vec()),
-        (Group::Fault, [faults::EXPECTED, network::EXPECTED].concat()),
-        (Group::RarePath, hooks::rare_paths()),
-        (Group::Check, checks::EXPECTED.to_vec()),
+        (CounterGroup::Operation, workload::EXPECTED.to_vec()),
+        (CounterGroup::Administration, operator::EXPECTED.to_vec()),
+        (CounterGroup::Fault, [faults::EXPECTED, network::EXPECTED].concat()),
+        (CounterGroup::RarePath, hooks::rare_paths()),
+        (CounterGroup::Check, checks::EXPECTED.to_vec()),
     ];
     groups.into_iter().flat_map(|(group, names)| names.into_iter().map(move |name| (group, name)))
 }
 
-impl Report {
-    pub(super) fn new(batch: &Batch) -> Self {
+impl SeedBatchReport {
+    pub(super) fn new(batch: &SeedBatch) -> Self {
         Self {
             variation: batch.variation.clone(),
             from: batch.from,
@@ -61,11 +61,11 @@ impl Report {
             seeds: 0,
             simulated: Duration::ZERO,
             failures: BTreeMap::new(),
-            counters: expected().map(|(group, name)| ((group, name.into()), Counter::default())).collect(),
+            counters: expected().map(|(group, name)| ((group, name.into()), CounterTotals::default())).collect(),
         }
     }
 
-    pub(super) fn add(&mut self, outcome: Outcome) {
+    pub(super) fn add(&mut self, outcome: SeedOutcome) {
         self.seeds += 1;
         self.simulated += outcome.simulated;
         for (group, name, count) in outcome.counters {
@@ -75,7 +75,8 @@ impl Report {
         }
         if let Some(failure) = outcome.failure {
             let this = (outcome.simulated, outcome.seed);
-            let failures = self.failures.entry(failure.check.clone()).or_insert(Failures { seeds: 0, shortest: this });
+            let failures =
+                self.failures.entry(failure.check.clone()).or_insert(FailingSeeds { seeds: 0, shortest: this });
             failures.seeds += 1;
             failures.shortest = failures.shortest.min(this);
             if failures.seeds <= SHOWN_FAILURES {
@@ -96,7 +97,7 @@ impl Report {
 
     /// Returns whether the batch passed.
     pub(super) fn print(&self, with_counters: bool) -> bool {
-        let Variation { size, disaster, no_faults, .. } = self.variation;
+        let SeedVariation { size, disaster, no_faults, .. } = self.variation;
         let is_long = self.seeds >= LONG_RUN_SEEDS && size.is_none() && disaster.is_none() && !no_faults;
         if with_counters || is_long {
             self.print_counters();
@@ -123,7 +124,7 @@ impl Report {
 
     fn print_counters(&self) {
         let mut section = None;
-        for ((group, name), Counter { total, seeds }) in &self.counters {
+        for ((group, name), CounterTotals { total, seeds }) in &self.counters {
             if section.replace(group) != Some(group) {
                 println!("\n{:<62} {:>12} {:>9}", group.title(), "times", "in seeds");
             }

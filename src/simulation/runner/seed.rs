@@ -11,25 +11,25 @@ use futures_util::FutureExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::hooks;
-use crate::scenario::{Disaster, Scenario, Size};
-use crate::world::{self, Detail, Failure, Group};
+use crate::scenario::{Disaster, Scenario, ScenarioSize};
+use crate::world::{self, CounterGroup, PropertyViolation, TimelineDetail};
 use crate::{disk, run};
 
 /// In simulated time. Each phase has a much lower bound of its own.
-const LONGEST_RUN: Duration = Duration::from_secs(3600);
+const MAX_RUN_TIME: Duration = Duration::from_secs(3600);
 /// How often a run reports progress, in simulated time.
 const PROGRESS: Duration = Duration::from_secs(1);
 /// The real time without progress after which a run counts as deadlocked or spinning.
-const HANG: Duration = Duration::from_secs(120);
+const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 /// Unoptimised futures are large.
 const STACK_BYTES: usize = 64 << 20;
 
 /// Departures from what a seed selects. A replay needs the same ones.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(super) struct Variation {
+pub(super) struct SeedVariation {
     /// Use this size for every seed
     #[arg(long)]
-    pub size: Option<Size>,
+    pub size: Option<ScenarioSize>,
     /// Let this disaster happen in every seed
     #[arg(long, conflicts_with = "no_faults")]
     pub disaster: Option<Disaster>,
@@ -44,7 +44,7 @@ pub(super) struct Variation {
     pub without_sync: Option<String>,
 }
 
-impl Variation {
+impl SeedVariation {
     /// The command-line arguments that replay `seed`.
     pub(super) fn arguments(&self, seed: u64) -> Vec<String> {
         let mut arguments = vec![format!("--seed={seed}")];
@@ -59,18 +59,18 @@ impl Variation {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Outcome {
+pub(super) struct SeedOutcome {
     pub seed: u64,
     pub simulated: Duration,
     /// The digest of the trace.
     pub digest: u64,
-    pub failure: Option<Failure>,
-    pub counters: Vec<(Group, String, u64)>,
+    pub failure: Option<PropertyViolation>,
+    pub counters: Vec<(CounterGroup, String, u64)>,
     /// The lines of code that synced.
     pub sync_sites: Vec<String>,
 }
 
-impl Outcome {
+impl SeedOutcome {
     /// The last line of a replay.
     pub(super) fn trace(&self) -> String {
         format!("trace {:016x}", self.digest)
@@ -78,12 +78,12 @@ impl Outcome {
 
     /// The outcome of a run that could not report its own.
     pub(super) fn failed(seed: u64, check: &str, message: String) -> Self {
-        Self { seed, failure: Some(Failure { check: check.to_owned(), message }), ..Self::default() }
+        Self { seed, failure: Some(PropertyViolation { check: check.to_owned(), message }), ..Self::default() }
     }
 }
 
 /// May be called once in a process.
-pub(super) fn run(seed: u64, variation: &Variation, detail: Detail) -> anyhow::Result<Outcome> {
+pub(super) fn run(seed: u64, variation: &SeedVariation, detail: TimelineDetail) -> anyhow::Result<SeedOutcome> {
     hooks::install(seed, &variation.bugs);
     let (progress, reports) = mpsc::channel();
     let variation = variation.clone();
@@ -91,11 +91,11 @@ pub(super) fn run(seed: u64, variation: &Variation, detail: Detail) -> anyhow::R
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
     thread.spawn(move || simulate(seed, &variation, detail, &progress)).context("cannot start a thread")?;
     loop {
-        match reports.recv_timeout(HANG) {
+        match reports.recv_timeout(HANG_TIMEOUT) {
             Ok(None) => {}
             Ok(Some(outcome)) => return Ok(outcome),
             Err(RecvTimeoutError::Timeout) => {
-                return Ok(Outcome::failed(seed, "hang", "simulated time stands still".to_owned()));
+                return Ok(SeedOutcome::failed(seed, "hang", "simulated time stands still".to_owned()));
             }
             Err(RecvTimeoutError::Disconnected) => anyhow::bail!("the simulator's thread has panicked"),
         }
@@ -103,7 +103,7 @@ pub(super) fn run(seed: u64, variation: &Variation, detail: Detail) -> anyhow::R
 }
 
 /// Sends `None` for progress, and then the outcome.
-fn simulate(seed: u64, variation: &Variation, detail: Detail, reports: &Sender<Option<Outcome>>) {
+fn simulate(seed: u64, variation: &SeedVariation, detail: TimelineDetail, reports: &Sender<Option<SeedOutcome>>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime without I/O needs nothing from the system");
     variation.without_sync.iter().for_each(|site| disk::skip_sync(site));
@@ -111,10 +111,10 @@ fn simulate(seed: u64, variation: &Variation, detail: Detail, reports: &Sender<O
         world::begin(detail);
         let mut random = Rng::with_seed(seed);
         let scenario = Scenario::choose(&mut random, variation.size, variation.disaster, !variation.no_faults);
-        world::count(Group::Scenario, scenario.size.name());
+        world::count(CounterGroup::Scenario, scenario.size.name());
         note!("run", "{scenario:?}");
         let progress = async {
-            while world::now() < LONGEST_RUN && reports.send(None).is_ok() {
+            while world::now() < MAX_RUN_TIME && reports.send(None).is_ok() {
                 tokio::time::sleep(PROGRESS).await;
             }
         };
@@ -129,7 +129,7 @@ fn simulate(seed: u64, variation: &Variation, detail: Detail, reports: &Sender<O
         std::mem::forget(run);
         world::trace(world::now().as_millis() as u64);
         let record = world::take_record();
-        Outcome {
+        SeedOutcome {
             seed,
             simulated: world::now(),
             digest: record.digest,

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::batch::Batch;
-use super::seed::Variation;
-use crate::world::Failure;
+use super::batch::SeedBatch;
+use super::seed::SeedVariation;
+use crate::world::PropertyViolation;
 
 /// The name of each trial and its bugs. Those after the first switch off a further layer of protection.
 const TRIALS: &[(&str, &[&str])] = &[
@@ -57,44 +57,45 @@ const SYNC_PATHS: &[&str] = &["src/consensus/log/", "src/fileserver/store/", "sr
 /// The name of a trial without a sync starts with this.
 const NO_SYNC: &str = "no sync at ";
 
-/// The names of the liveness checks start with these. Almost anything can fail them, so they do not catch an injected bug.
+/// The names of the liveness checks start with these. Almost anything can fail them, so they do not catch an injected
+/// bug.
 const LIVENESS: [&str; 2] = ["not settled", "administration does not finish"];
 
-/// Runs the trials whose name contains `filter`, each on the seeds of `batch`. Returns whether all bugs were caught. A sync
-/// whose removal is not caught is only reported, because a later sync may cover it.
-pub(super) fn run(batch: &Batch, filter: &str) -> anyhow::Result<bool> {
+/// Runs the trials whose name contains `filter`, each on the seeds of `batch`. Returns whether all bugs were caught. A
+/// sync whose removal is not caught is only reported, because a later sync may cover it.
+pub(super) fn run(batch: &SeedBatch, filter: &str) -> anyhow::Result<bool> {
     let selected: Vec<_> = TRIALS.iter().filter(|(name, _)| name.contains(filter)).collect();
     let mut all_caught = true;
     for (name, bugs) in &selected {
         let bugs = bugs.iter().map(|&bug| bug.to_owned()).collect();
-        all_caught &= trial(batch, name, Variation { bugs, ..batch.variation.clone() })?;
+        all_caught &= trial(batch, name, SeedVariation { bugs, ..batch.variation.clone() })?;
     }
     if filter.is_empty() || selected.is_empty() {
         let sites = sync_sites(batch)?.into_iter().map(|site| (format!("{NO_SYNC}{site}"), site));
         let sites: Vec<_> = sites.filter(|(name, _)| name.contains(filter)).collect();
         anyhow::ensure!(!sites.is_empty(), "no trial has \"{filter}\" in its name");
         for (name, site) in sites {
-            trial(batch, &name, Variation { without_sync: Some(site), ..batch.variation.clone() })?;
+            trial(batch, &name, SeedVariation { without_sync: Some(site), ..batch.variation.clone() })?;
         }
     }
     Ok(all_caught)
 }
 
-fn sync_sites(batch: &Batch) -> anyhow::Result<BTreeSet<String>> {
+fn sync_sites(batch: &SeedBatch) -> anyhow::Result<BTreeSet<String>> {
     let mut sites = BTreeSet::new();
-    Batch { seeds: batch.seeds.min(DISCOVERY_SEEDS), ..batch.clone() }
+    SeedBatch { seeds: batch.seeds.min(DISCOVERY_SEEDS), ..batch.clone() }
         .run(|outcome| sites.extend(outcome.sync_sites))?;
     sites.retain(|site| SYNC_PATHS.iter().any(|path| site.starts_with(path)));
     Ok(sites)
 }
 
 /// Returns whether a seed fails with the variation and passes without it.
-fn trial(batch: &Batch, name: &str, variation: Variation) -> anyhow::Result<bool> {
+fn trial(batch: &SeedBatch, name: &str, variation: SeedVariation) -> anyhow::Result<bool> {
     let mut tried = 0;
     while tried < batch.seeds {
         let (from, seeds) = (batch.from.wrapping_add(tried), batch.seeds - tried);
         let Some((seed, failure)) =
-            first_failure(Batch { from, seeds, variation: variation.clone(), ..batch.clone() })?
+            first_failure(SeedBatch { from, seeds, variation: variation.clone(), ..batch.clone() })?
         else {
             break;
         };
@@ -104,7 +105,7 @@ fn trial(batch: &Batch, name: &str, variation: Variation) -> anyhow::Result<bool
             println!("{name}: seed {seed} only fails \"{}\", and does not count", failure.check);
             continue;
         }
-        if first_failure(Batch { from: seed, seeds: 1, ..batch.clone() })?.is_none() {
+        if first_failure(SeedBatch { from: seed, seeds: 1, ..batch.clone() })?.is_none() {
             let replay = variation.arguments(seed).join(" ");
             println!("{name}: caught after {tried} seeds by \"{}\" ({replay})", failure.check);
             return Ok(true);
@@ -115,9 +116,9 @@ fn trial(batch: &Batch, name: &str, variation: Variation) -> anyhow::Result<bool
     Ok(false)
 }
 
-fn first_failure(batch: Batch) -> anyhow::Result<Option<(u64, Failure)>> {
+fn first_failure(batch: SeedBatch) -> anyhow::Result<Option<(u64, PropertyViolation)>> {
     let (from, mut failures) = (batch.from, Vec::new());
-    Batch { stops_at_failure: true, ..batch }
+    SeedBatch { stops_at_failure: true, ..batch }
         .run(|outcome| failures.extend(outcome.failure.map(|failure| (outcome.seed, failure))))?;
     Ok(failures.into_iter().min_by_key(|(seed, _)| seed.wrapping_sub(from)))
 }

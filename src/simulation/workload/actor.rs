@@ -10,33 +10,33 @@ use http::Method;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinHandle;
 
-use super::exchange::{Manner, Response, exchange};
-use super::ledger::{Ledger, TreeLedger};
-use super::mix::Mix;
-use super::request::Request;
-use crate::cluster::{Cluster, Node};
-use crate::machine::Process;
+use super::exchange::{AttemptOptions, WorkloadResponse, exchange};
+use super::ledger::{TreeLedger, WorkloadLedger};
+use super::mix::WorkloadMix;
+use super::request::WorkloadRequest;
+use crate::cluster::{SimCluster, SimNode};
+use crate::machine::SimProcess;
 use crate::world::{self, millis};
-use ringmaster_history::operation::{Call, Moment, Operation, Outcome, Session, User};
+use ringmaster_history::operation::{CallOutcome, EventTime, ModelCall, RecordedOperation, Session, User};
 use ringmaster_protocol::problem::{Code, Problem};
 
 /// Longer than the 10 s within which the API promises a response.
 const FULL_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The state that all actors share.
-pub(super) struct Stage {
-    pub cluster: Arc<Cluster>,
-    pub mix: Mix,
-    pub clients: Vec<Arc<Process>>,
+pub(super) struct WorkloadContext {
+    pub cluster: Arc<SimCluster>,
+    pub mix: WorkloadMix,
+    pub clients: Vec<Arc<SimProcess>>,
     /// The login token of each user's lasting session.
     pub logins: Mutex<Vec<Arc<str>>>,
-    pub ledger: Mutex<Ledger>,
+    pub ledger: Mutex<WorkloadLedger>,
     /// Operations that continue while their clients start others.
     pub background: Mutex<Vec<JoinHandle<()>>>,
 }
 
-pub(super) struct Actor {
-    pub stage: Arc<Stage>,
+pub(super) struct ClientActor {
+    pub context: Arc<WorkloadContext>,
     pub random: Rng,
     pub client: u32,
     pub user: User,
@@ -44,40 +44,40 @@ pub(super) struct Actor {
     /// A session other than the lasting one, and its login token.
     pub session: Option<(Session, Arc<str>)>,
     /// The nodes that the actor calls. Empty for all nodes of the cluster.
-    pub nodes: Vec<Arc<Node>>,
+    pub nodes: Vec<Arc<SimNode>>,
     /// The time at which the actor stops retrying.
     pub deadline: Duration,
     /// Whether the actor retries until the deadline and ignores the behaviour probabilities of the mix.
     pub is_thorough: bool,
     /// When an attempt of the current request first sent the last piece of its body.
-    pub body_sent: Arc<OnceLock<Moment>>,
+    pub body_sent: Arc<OnceLock<EventTime>>,
 }
 
 /// The result of one attempt.
-pub(super) enum Attempt {
+pub(super) enum AttemptResult {
     /// Only a download can be incomplete.
-    Success(Response),
+    Success(WorkloadResponse),
     Refused(Code),
     /// Nothing was changed, and a retry may succeed.
     Unavailable,
     Unknown,
 }
 
-impl Actor {
+impl ClientActor {
     pub(super) fn fork(&mut self) -> Self {
-        let (stage, random, session) = (Arc::clone(&self.stage), self.random.fork(), self.session.clone());
-        Self { stage, random, session, nodes: self.nodes.clone(), body_sent: Arc::default(), ..*self }
+        let (context, random, session) = (Arc::clone(&self.context), self.random.fork(), self.session.clone());
+        Self { context, random, session, nodes: self.nodes.clone(), body_sent: Arc::default(), ..*self }
     }
 
-    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.stage.ledger.lock()
+    pub(super) fn ledger(&self) -> MutexGuard<'_, WorkloadLedger> {
+        self.context.ledger.lock()
     }
 
     pub(super) fn with_tree<T>(&mut self, work: impl FnOnce(&mut TreeLedger, &mut Rng) -> T) -> T {
-        work(&mut self.stage.ledger.lock().trees[self.owner.0 as usize], &mut self.random)
+        work(&mut self.context.ledger.lock().trees[self.owner.0 as usize], &mut self.random)
     }
 
-    pub(super) fn now(&self) -> Moment {
+    pub(super) fn now(&self) -> EventTime {
         self.ledger().now()
     }
 
@@ -86,46 +86,48 @@ impl Actor {
     }
 
     /// Draws against one of the probabilities of the mix.
-    pub(super) fn tends_to(&mut self, habit: fn(&Mix) -> f64) -> bool {
-        !self.is_thorough && self.random.f64() < habit(&self.stage.mix)
+    pub(super) fn tends_to(&mut self, habit: fn(&WorkloadMix) -> f64) -> bool {
+        !self.is_thorough && self.random.f64() < habit(&self.context.mix)
     }
 
     pub(super) fn in_background(&self, work: impl Future<Output = ()> + Send + 'static) {
-        let task = self.stage.clients[self.client as usize].spawn(work);
-        self.stage.background.lock().push(task);
+        let task = self.context.clients[self.client as usize].spawn(work);
+        self.context.background.lock().push(task);
     }
 
     /// Whether the index may have been rolled back, or a node may have lost rows.
     pub(super) fn may_have_forgotten(&self) -> bool {
-        let excuses = &self.stage.cluster.excuses;
+        let excuses = &self.context.cluster.waivers;
         !excuses.rewinds().is_empty() || excuses.divergence().is_some()
     }
 
     /// Whether the bytes of a file that exists may be gone.
     pub(super) fn may_be_unreadable(&self) -> bool {
-        self.stage.cluster.excuses.has_unreadable_blobs() || self.may_have_forgotten()
+        self.context.cluster.waivers.has_unreadable_blobs() || self.may_have_forgotten()
     }
 
-    pub(super) fn fail(&self, check: &str, request: &Request, problem: impl Display) {
+    pub(super) fn fail(&self, check: &str, request: &WorkloadRequest, problem: impl Display) {
         world::fail(check, format_args!("{} {} by {:?}: {problem}", request.method, request.uri, self.user));
     }
 
     /// Adds an operation that returns now to the history, and counts it as `kind`.
-    pub(super) fn record(&mut self, kind: &'static str, call: Call, invoked: Moment, mut outcome: Outcome) {
+    pub(super) fn record(&mut self, kind: &'static str, call: ModelCall, invoked: EventTime, mut outcome: CallOutcome) {
         let session = self.session.as_ref().map(|(session, _)| *session);
-        if outcome == Outcome::Refused(Code::Unauthenticated) && session.is_some() && self.may_have_forgotten() {
-            outcome = Outcome::NoEffect;
+        if outcome == CallOutcome::Refused(Code::Unauthenticated) && session.is_some() && self.may_have_forgotten() {
+            outcome = CallOutcome::NoEffect;
         }
         let name = match &outcome {
-            Outcome::Success(_) => "done",
-            Outcome::Refused(_) => "refused",
-            Outcome::NoEffect => "no effect",
-            Outcome::Unknown => "unknown",
+            CallOutcome::Success(_) => "done",
+            CallOutcome::Refused(_) => "refused",
+            CallOutcome::NoEffect => "no effect",
+            CallOutcome::Unknown => "unknown",
         };
         self.ledger().count(kind, name);
         note!(self.name(), "{:?} in the tree of {:?}: {call:?} -> {outcome:?}", self.user, self.owner);
         let (client, user, returned) = (self.client, self.user, self.now());
-        self.with_tree(|tree, _| tree.record(Operation { client, user, session, call, invoked, returned, outcome }));
+        self.with_tree(|tree, _| {
+            tree.record(RecordedOperation { client, user, session, call, invoked, returned, outcome })
+        });
     }
 
     /// Waits before the next attempt, after `failures` of them. False if the deadline has passed.
@@ -135,110 +137,123 @@ impl Actor {
     }
 
     /// How to send the attempt that follows `failures` others.
-    pub(super) fn manner(&mut self, request: &Request, failures: u32) -> Manner {
-        let timeout = if self.is_thorough { FULL_TIMEOUT } else { self.stage.mix.timeout * (1 << failures.min(7)) };
+    pub(super) fn send_options(&mut self, request: &WorkloadRequest, failures: u32) -> AttemptOptions {
+        let timeout = if self.is_thorough { FULL_TIMEOUT } else { self.context.mix.timeout * (1 << failures.min(7)) };
         let timeout = timeout.min(FULL_TIMEOUT);
-        let mut manner = Manner { is_chunked: false, pieces: 1, pause: Duration::ZERO, cut: None, timeout };
+        let mut send_options =
+            AttemptOptions { is_chunked: false, pieces: 1, pause: Duration::ZERO, cut: None, timeout };
         if request.is_upload {
-            (manner.is_chunked, manner.pieces) = (self.random.u32(..3) == 0, self.random.usize(1..=3));
+            (send_options.is_chunked, send_options.pieces) = (self.random.u32(..3) == 0, self.random.usize(1..=3));
             if !request.body.is_empty() && self.tends_to(|mix| mix.abandons) {
-                manner.cut = Some(self.random.usize(..request.body.len()));
+                send_options.cut = Some(self.random.usize(..request.body.len()));
             }
         }
         let has_file = request.is_upload || request.uri.starts_with("/read");
         if has_file && (self.tends_to(|mix| mix.trickles) || self.session.is_some()) {
-            let most_ms =
-                (self.stage.cluster.scenario.duration.as_millis() as u64 / 8).min(20 << self.random.u32(1..=5));
-            (manner.pieces, manner.pause) = (self.random.usize(2..=4), millis(&mut self.random, 10..=most_ms));
+            let max_ms =
+                (self.context.cluster.scenario.duration.as_millis() as u64 / 8).min(20 << self.random.u32(1..=5));
+            (send_options.pieces, send_options.pause) =
+                (self.random.usize(2..=4), millis(&mut self.random, 10..=max_ms));
         }
-        manner
+        send_options
     }
 
-    pub(super) async fn attempt(&mut self, request: &Request, failures: u32) -> Attempt {
-        let manner = self.manner(request, failures);
-        self.attempt_in(manner, request).await
+    pub(super) async fn attempt(&mut self, request: &WorkloadRequest, failures: u32) -> AttemptResult {
+        let options = self.send_options(request, failures);
+        self.attempt_with(options, request).await
     }
 
     /// Sends a request to a random node. Fails the run if no fault explains an error.
-    pub(super) async fn attempt_in(&mut self, manner: Manner, request: &Request) -> Attempt {
-        let nodes = if self.nodes.is_empty() { self.stage.cluster.nodes() } else { self.nodes.clone() };
-        let Some(node) = self.random.choice(nodes) else { return Attempt::Unavailable };
-        let lasting = self.stage.logins.lock().get(self.user.0 as usize).cloned();
+    pub(super) async fn attempt_with(&mut self, options: AttemptOptions, request: &WorkloadRequest) -> AttemptResult {
+        let nodes = if self.nodes.is_empty() { self.context.cluster.nodes() } else { self.nodes.clone() };
+        let Some(node) = self.random.choice(nodes) else { return AttemptResult::Unavailable };
+        let lasting = self.context.logins.lock().get(self.user.0 as usize).cloned();
         let login = self.session.as_ref().map(|(_, login)| Arc::clone(login)).or(lasting);
-        let (stage, body_sent) = (Arc::clone(&self.stage), Arc::clone(&self.body_sent));
-        let before_last_piece = move || _ = body_sent.set(stage.ledger.lock().now());
+        let (context, body_sent) = (Arc::clone(&self.context), Arc::clone(&self.body_sent));
+        let before_last_piece = move || _ = body_sent.set(context.ledger.lock().now());
         let number = self.ledger().number();
-        note!(self.name(), "#{number} to {}: {}", node.machine.name, describe(request, manner));
-        let result = exchange(&node.url(), login.as_deref(), request, manner, before_last_piece).await;
+        note!(self.name(), "#{number} to {}: {}", node.machine.name, describe(request, options));
+        let result = exchange(&node.url(), login.as_deref(), request, options, before_last_piece).await;
 
         let error = match result {
             Ok(response) => {
                 note!(self.name(), "#{number} gets {}", summarise(&response));
                 match response.interruption {
                     Some(_) if response.status.is_success() && request.uri.starts_with("/read") => {
-                        self.check_download(request, manner, &response);
-                        return Attempt::Success(response);
+                        self.check_download(request, options, &response);
+                        return AttemptResult::Success(response);
                     }
                     Some(error) => error,
-                    None if response.status.is_success() => return Attempt::Success(response),
-                    None => return self.judge_error(request, manner, &response),
+                    None if response.status.is_success() => return AttemptResult::Success(response),
+                    None => return self.classify_error(request, options, &response),
                 }
             }
             Err(error) => error.kind(),
         };
         note!(self.name(), "#{number} fails: {error}");
-        if !self.stage.cluster.excuses.has_faults() && !is_own_fault(error, manner) {
+        if !self.context.cluster.waivers.has_faults() && !is_own_fault(error, options) {
             self.fail("error without a fault", request, error);
         }
         match error {
-            ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable => Attempt::Unavailable,
-            _ => Attempt::Unknown,
+            ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable => AttemptResult::Unavailable,
+            _ => AttemptResult::Unknown,
         }
     }
 
     /// A download continues if its file is replaced or deleted, for as long as deleted copies linger.
-    fn check_download(&self, request: &Request, manner: Manner, response: &Response) {
-        let cluster = &self.stage.cluster;
-        let is_excused = cluster.excuses.has_faults()
-            || response.interruption.is_some_and(|error| is_own_fault(error, manner))
-            || manner.pause * manner.pieces as u32 * 2 > cluster.scenario.timers.linger;
+    fn check_download(&self, request: &WorkloadRequest, options: AttemptOptions, response: &WorkloadResponse) {
+        let cluster = &self.context.cluster;
+        let is_excused = cluster.waivers.has_faults()
+            || response.interruption.is_some_and(|error| is_own_fault(error, options))
+            || options.pause * options.pieces as u32 * 2 > cluster.scenario.timers.linger;
         if !is_excused {
             self.fail("error without a fault", request, format_args!("cut off after {} bytes", response.body.len()));
         }
     }
 
-    fn judge_error(&self, request: &Request, manner: Manner, response: &Response) -> Attempt {
+    fn classify_error(
+        &self,
+        request: &WorkloadRequest,
+        options: AttemptOptions,
+        response: &WorkloadResponse,
+    ) -> AttemptResult {
         let code = match request.method {
             Method::HEAD => Code::ALL.iter().copied().rfind(|code| code.status() == response.status.as_u16()),
             _ => response.json::<Problem>().and_then(|problem| Code::parse(&problem.code)),
         };
-        let excuses = &self.stage.cluster.excuses;
+        let excuses = &self.context.cluster.waivers;
         let has_bad_disk = excuses.has_disk_faults() || self.may_be_unreadable();
         match (response.status.as_u16(), code) {
-            (429 | 503, _) => Attempt::Unavailable,
-            (504, _) if excuses.has_faults() => Attempt::Unknown,
-            (507, _) if excuses.has_faults() => Attempt::Unavailable,
-            (500, _) if has_bad_disk => Attempt::Unknown,
-            (400, _) if (manner.cut.is_some() || excuses.has_faults()) && response.header("retry-after").is_some() => {
-                Attempt::Unavailable
+            (429 | 503, _) => AttemptResult::Unavailable,
+            (504, _) if excuses.has_faults() => AttemptResult::Unknown,
+            (507, _) if excuses.has_faults() => AttemptResult::Unavailable,
+            (500, _) if has_bad_disk => AttemptResult::Unknown,
+            (400, _) if (options.cut.is_some() || excuses.has_faults()) && response.header("retry-after").is_some() => {
+                AttemptResult::Unavailable
             }
-            (410, None) if request.uri.starts_with("/changes") && self.may_have_forgotten() => Attempt::Unavailable,
-            (400..500, Some(code)) => Attempt::Refused(code),
+            (410, None) if request.uri.starts_with("/changes") && self.may_have_forgotten() => {
+                AttemptResult::Unavailable
+            }
+            (400..500, Some(code)) => AttemptResult::Refused(code),
             _ => {
                 self.fail("undocumented status", request, summarise(response));
-                Attempt::Unknown
+                AttemptResult::Unknown
             }
         }
     }
 
     /// Repeats a request that is safe to repeat and not part of the history, until it succeeds or is refused.
-    pub(super) async fn insist(&mut self, request: &Request, most_attempts: u32) -> Option<Result<Response, Code>> {
-        for failures in 0..most_attempts {
+    pub(super) async fn send_until_decided(
+        &mut self,
+        request: &WorkloadRequest,
+        max_attempts: u32,
+    ) -> Option<Result<WorkloadResponse, Code>> {
+        for failures in 0..max_attempts {
             match self.attempt(request, failures).await {
-                Attempt::Success(response) => return Some(Ok(response)),
-                Attempt::Refused(code) => return Some(Err(code)),
-                Attempt::Unavailable | Attempt::Unknown if self.back_off(failures).await => {}
-                Attempt::Unavailable | Attempt::Unknown => break,
+                AttemptResult::Success(response) => return Some(Ok(response)),
+                AttemptResult::Refused(code) => return Some(Err(code)),
+                AttemptResult::Unavailable | AttemptResult::Unknown if self.back_off(failures).await => {}
+                AttemptResult::Unavailable | AttemptResult::Unknown => break,
             }
         }
         None
@@ -246,24 +261,24 @@ impl Actor {
 }
 
 /// Whether the client has caused the error, by interrupting its request or by a short timeout.
-fn is_own_fault(error: ErrorKind, manner: Manner) -> bool {
-    manner.cut.is_some() || error == ErrorKind::TimedOut && manner.timeout < FULL_TIMEOUT
+fn is_own_fault(error: ErrorKind, options: AttemptOptions) -> bool {
+    options.cut.is_some() || error == ErrorKind::TimedOut && options.timeout < FULL_TIMEOUT
 }
 
-pub(super) fn describe(request: &Request, manner: Manner) -> String {
+pub(super) fn describe(request: &WorkloadRequest, options: AttemptOptions) -> String {
     let mut words = vec![request.method.to_string(), request.uri.clone()];
     words.extend(request.headers.iter().map(|(name, value)| format!("{name}={value:.24}")));
     if request.is_upload {
-        words.push(format!("{} bytes{}", request.body.len(), if manner.is_chunked { ", chunked" } else { "" }));
+        words.push(format!("{} bytes{}", request.body.len(), if options.is_chunked { ", chunked" } else { "" }));
     } else if !request.body.is_empty() {
         words.push(format!("{:.160}", String::from_utf8_lossy(&request.body)));
     }
-    words.extend(manner.cut.map(|cut| format!("(interrupted after {cut})")));
-    words.extend((!manner.pause.is_zero()).then(|| format!("({} pauses of {:?})", manner.pieces, manner.pause)));
+    words.extend(options.cut.map(|cut| format!("(interrupted after {cut})")));
+    words.extend((!options.pause.is_zero()).then(|| format!("({} pauses of {:?})", options.pieces, options.pause)));
     words.join(" ")
 }
 
-fn summarise(response: &Response) -> String {
+fn summarise(response: &WorkloadResponse) -> String {
     let mut words = vec![response.status.as_u16().to_string()];
     let shown = ["etag", "location", "upload-offset", "content-range"];
     words.extend(shown.iter().filter_map(|name| Some(format!("{name}={}", response.header(name)?))));

@@ -9,16 +9,16 @@ use ringmaster_history::operation::Content;
 use ringmaster_platform::hashing::sha256;
 
 /// The size and the SHA-256 by which a response identifies a content. A multipart file has no digest.
-type Description = (u64, Option<[u8; 32]>);
+type ContentDescription = (u64, Option<[u8; 32]>);
 
 /// All contents that were ever offered to the cluster. No two have the same description.
 #[derive(Default)]
-pub(super) struct Contents {
+pub(super) struct GeneratedContents {
     bytes: Vec<Bytes>,
-    by_description: BTreeMap<Description, Content>,
+    by_description: BTreeMap<ContentDescription, Content>,
 }
 
-impl Contents {
+impl GeneratedContents {
     /// New bytes, unless the size is so small that they equal an earlier content.
     pub(super) fn generate(&mut self, size: u64) -> Content {
         let bytes = self.next_bytes(size);
@@ -63,7 +63,7 @@ impl Contents {
         bytes.into()
     }
 
-    fn add(&mut self, description: Description, bytes: Bytes) -> Content {
+    fn add(&mut self, description: ContentDescription, bytes: Bytes) -> Content {
         *self.by_description.entry(description).or_insert_with(|| {
             self.bytes.push(bytes);
             Content(self.bytes.len() as u32 - 1)

@@ -10,13 +10,13 @@ use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
 use tokio::time::{sleep, timeout};
 
-use super::request::Request;
+use super::request::WorkloadRequest;
 use ringmaster_platform::host;
-use ringmaster_platform::network::Body;
+use ringmaster_platform::network::HostNetworkBody;
 
 /// How one attempt sends its body and receives the response's.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Manner {
+pub(super) struct AttemptOptions {
     /// Without `Content-Length`.
     pub is_chunked: bool,
     pub pieces: usize,
@@ -28,7 +28,7 @@ pub(super) struct Manner {
     pub timeout: Duration,
 }
 
-pub(super) struct Response {
+pub(super) struct WorkloadResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Vec<u8>,
@@ -36,7 +36,7 @@ pub(super) struct Response {
     pub interruption: Option<ErrorKind>,
 }
 
-impl Response {
+impl WorkloadResponse {
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
@@ -58,10 +58,10 @@ impl Response {
 pub(super) async fn exchange(
     url: &str,
     login: Option<&str>,
-    request: &Request,
-    manner: Manner,
+    request: &WorkloadRequest,
+    options: AttemptOptions,
     before_last_piece: impl Fn() + Send + 'static,
-) -> io::Result<Response> {
+) -> io::Result<WorkloadResponse> {
     let uri = format!("{}{}", url.trim_end_matches('/'), request.uri);
     let mut head = http::Request::builder().method(request.method.clone()).uri(uri);
     for (name, value) in &request.headers {
@@ -70,49 +70,53 @@ pub(super) async fn exchange(
     if let Some(login) = login {
         head = head.header(header::AUTHORIZATION, format!("Bearer {login}"));
     }
-    if manner.is_chunked {
+    if options.is_chunked {
         head = head.header(header::TRANSFER_ENCODING, "chunked");
     } else if request.is_upload || !request.body.is_empty() {
         head = head.header(header::CONTENT_LENGTH, request.body.len());
     }
     let body = match request.is_upload {
-        true => in_pieces(request.body.clone(), manner, before_last_piece),
+        true => in_pieces(request.body.clone(), options, before_last_piece),
         false => Full::new(request.body.clone()).map_err(|never| match never {}).boxed_unsync(),
     };
     let sent = host::current().expect("clients run in a process").network().send(head.body(body).expect("valid"));
-    let patience = manner.timeout + manner.pause * manner.pieces as u32;
-    let (head, mut stream) = timeout(patience, sent).await??.into_parts();
+    let head_timeout = options.timeout + options.pause * options.pieces as u32;
+    let (head, mut stream) = timeout(head_timeout, sent).await??.into_parts();
 
-    let mut pauses = if request.is_upload || manner.pause.is_zero() { 0 } else { manner.pieces };
+    let mut pauses = if request.is_upload || options.pause.is_zero() { 0 } else { options.pieces };
     let mut body = Vec::new();
     let interruption = loop {
         if pauses > 0 {
             pauses -= 1;
-            sleep(manner.pause).await;
+            sleep(options.pause).await;
         }
-        match timeout(manner.timeout, stream.frame()).await {
+        match timeout(options.timeout, stream.frame()).await {
             Ok(None) => break None,
             Ok(Some(Ok(frame))) => body.extend_from_slice(&frame.into_data().unwrap_or_default()),
             Ok(Some(Err(_))) => break Some(ErrorKind::ConnectionReset),
             Err(_) => break Some(ErrorKind::TimedOut),
         }
     };
-    Ok(Response { status: head.status, headers: head.headers, body, interruption })
+    Ok(WorkloadResponse { status: head.status, headers: head.headers, body, interruption })
 }
 
-fn in_pieces(mut rest: Bytes, manner: Manner, before_last_piece: impl Fn() + Send + 'static) -> Body {
-    rest.truncate(manner.cut.unwrap_or(usize::MAX));
-    let size = rest.len().div_ceil(manner.pieces);
+fn in_pieces(
+    mut rest: Bytes,
+    options: AttemptOptions,
+    before_last_piece: impl Fn() + Send + 'static,
+) -> HostNetworkBody {
+    rest.truncate(options.cut.unwrap_or(usize::MAX));
+    let size = rest.len().div_ceil(options.pieces);
     let pieces = stream::unfold(Some((rest, before_last_piece)), move |state| async move {
         let (mut rest, before_last_piece) = state?;
         if rest.is_empty() {
-            return manner.cut.map(|_| (Err(io::Error::from(ErrorKind::ConnectionAborted).into()), None));
+            return options.cut.map(|_| (Err(io::Error::from(ErrorKind::ConnectionAborted).into()), None));
         }
-        if !manner.pause.is_zero() {
-            sleep(manner.pause).await;
+        if !options.pause.is_zero() {
+            sleep(options.pause).await;
         }
         let piece = rest.split_to(size.min(rest.len()));
-        if rest.is_empty() && manner.cut.is_none() {
+        if rest.is_empty() && options.cut.is_none() {
             before_last_piece();
         }
         Some((Ok(Frame::data(piece)), Some((rest, before_last_piece))))

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::scenario::{Scenario, Size, Storage, WEEK, one_of};
+use crate::scenario::{Scenario, ScenarioSize, ScenarioStorage, WEEK, one_of};
 use crate::world::millis;
-use ringmaster_history::Retention;
-use ringmaster_history::operation::Path;
+use ringmaster_history::ModelRetention;
+use ringmaster_history::operation::ModelPath;
 
 /// A file and a folder that only the audit uses.
-pub(super) const SPARE_FILE: Path = Path { folder: None, file: Some(3) };
-pub(super) const SPARE_FOLDER: Path = Path { folder: Some(2), file: None };
+pub(super) const SPARE_FILE: ModelPath = ModelPath { folder: None, file: Some(3) };
+pub(super) const SPARE_FOLDER: ModelPath = ModelPath { folder: Some(2), file: None };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Activity {
+pub(super) enum ClientActivity {
     Write,
     Resumable,
     Multipart,
@@ -36,34 +36,34 @@ pub(super) enum Activity {
 }
 
 /// Each activity, the fraction of the seeds that have it, and its greatest weight.
-const ACTIVITIES: [(Activity, f64, u32); 16] = [
-    (Activity::Write, 1.0, 16),
-    (Activity::Resumable, 0.5, 8),
-    (Activity::Multipart, 0.35, 5),
-    (Activity::EndSession, 0.3, 6),
-    (Activity::Reuse, 0.3, 6),
-    (Activity::Read, 1.0, 12),
-    (Activity::Stat, 0.5, 3),
-    (Activity::List, 0.5, 3),
-    (Activity::MakeFolder, 0.2, 2),
-    (Activity::Move, 0.5, 5),
-    (Activity::Copy, 0.5, 5),
-    (Activity::Delete, 0.7, 6),
-    (Activity::Versions, 0.4, 5),
-    (Activity::Trash, 0.4, 5),
-    (Activity::Lock, 0.3, 8),
-    (Activity::Share, 0.35, 5),
+const ACTIVITIES: [(ClientActivity, f64, u32); 16] = [
+    (ClientActivity::Write, 1.0, 16),
+    (ClientActivity::Resumable, 0.5, 8),
+    (ClientActivity::Multipart, 0.35, 5),
+    (ClientActivity::EndSession, 0.3, 6),
+    (ClientActivity::Reuse, 0.3, 6),
+    (ClientActivity::Read, 1.0, 12),
+    (ClientActivity::Stat, 0.5, 3),
+    (ClientActivity::List, 0.5, 3),
+    (ClientActivity::MakeFolder, 0.2, 2),
+    (ClientActivity::Move, 0.5, 5),
+    (ClientActivity::Copy, 0.5, 5),
+    (ClientActivity::Delete, 0.7, 6),
+    (ClientActivity::Versions, 0.4, 5),
+    (ClientActivity::Trash, 0.4, 5),
+    (ClientActivity::Lock, 0.3, 8),
+    (ClientActivity::Share, 0.35, 5),
 ];
 
 /// Fields of type `f64` are probabilities for each operation that they apply to.
 #[derive(Debug)]
-pub(super) struct Mix {
-    weights: Vec<(Activity, u32)>,
+pub(super) struct WorkloadMix {
+    weights: Vec<(ClientActivity, u32)>,
     pub users: u32,
     /// The users with the lowest numbers each own a tree.
     pub trees: u32,
-    pub files: Vec<Path>,
-    pub folders: Vec<Path>,
+    pub files: Vec<ModelPath>,
+    pub folders: Vec<ModelPath>,
     pub lock_ttl: Duration,
     /// The timeout for the first attempt of a request.
     pub timeout: Duration,
@@ -81,28 +81,28 @@ pub(super) struct Mix {
     pub abandons: f64,
     /// Chooses the size of a file near a multiple of the extent size.
     large: f64,
-    storage: Storage,
+    storage: ScenarioStorage,
 }
 
-impl Mix {
+impl WorkloadMix {
     pub(super) fn choose(random: &mut Rng, scenario: &Scenario) -> Self {
         let mut weights = Vec::new();
-        let is_tiny = scenario.size == Size::Tiny;
-        for (activity, fraction, most) in ACTIVITIES {
+        let is_tiny = scenario.size == ScenarioSize::Tiny;
+        for (activity, fraction, max_weight) in ACTIVITIES {
             // A few operations interact only if they are of few kinds.
             if random.f64() < if is_tiny { fraction.powf(1.5) } else { fraction } {
-                weights.push((activity, random.u32(most.div_ceil(4)..=most)));
+                weights.push((activity, random.u32(max_weight.div_ceil(4)..=max_weight)));
             }
         }
         let trees = match scenario.size {
-            Size::Tiny => 1,
-            Size::Small => one_of(random, [1, 1, 1, 2]),
-            Size::Medium | Size::Large => random.u32(1..=3),
+            ScenarioSize::Tiny => 1,
+            ScenarioSize::Small => one_of(random, [1, 1, 1, 2]),
+            ScenarioSize::Medium | ScenarioSize::Large => random.u32(1..=3),
         };
-        let shares = weights.iter().any(|(activity, _)| *activity == Activity::Share);
-        let folders = (0..2).map(|folder| Path { folder: Some(folder), file: None }).collect();
-        let in_folder = |folder| (0..3).map(move |file| Path { folder, file: Some(file) });
-        let mut files: Vec<Path> = [None, Some(0), Some(1)].into_iter().flat_map(in_folder).collect();
+        let shares = weights.iter().any(|(activity, _)| *activity == ClientActivity::Share);
+        let folders = (0..2).map(|folder| ModelPath { folder: Some(folder), file: None }).collect();
+        let in_folder = |folder| (0..3).map(move |file| ModelPath { folder, file: Some(file) });
+        let mut files: Vec<ModelPath> = [None, Some(0), Some(1)].into_iter().flat_map(in_folder).collect();
         random.shuffle(&mut files);
         files.truncate(if is_tiny { random.usize(2..=3) } else { one_of(random, [2, 3, 4, 6, 9]) });
         Self {
@@ -125,11 +125,11 @@ impl Mix {
         }
     }
 
-    pub(super) fn has(&self, activity: Activity) -> bool {
+    pub(super) fn has(&self, activity: ClientActivity) -> bool {
         self.weights.iter().any(|(other, _)| *other == activity)
     }
 
-    pub(super) fn activity(&self, random: &mut Rng) -> Activity {
+    pub(super) fn activity(&self, random: &mut Rng) -> ClientActivity {
         let mut rest = random.u32(..self.weights.iter().map(|(_, weight)| weight).sum::<u32>());
         let mut weights = self.weights.iter();
         let chosen = weights.find(|(_, weight)| rest.checked_sub(*weight).map(|less| rest = less).is_none());
@@ -138,7 +138,7 @@ impl Mix {
 
     /// A size in bytes, often at or next to a boundary of the storage.
     pub(super) fn size(&self, random: &mut Rng) -> u64 {
-        let Storage { extent_bytes, pack_below, .. } = self.storage;
+        let ScenarioStorage { extent_bytes, pack_below, .. } = self.storage;
         let boundary = if random.f64() < self.large {
             extent_bytes * random.u64(1..=(96 * 1024 / extent_bytes).clamp(2, 5))
         } else {
@@ -153,12 +153,12 @@ impl Mix {
     }
 
     /// The retention of one tree, which is set on its base folder and so does not follow changes of the policy.
-    pub(super) fn retention(&self, random: &mut Rng) -> Retention {
+    pub(super) fn retention(&self, random: &mut Rng) -> ModelRetention {
         let mut period = || if random.u32(..4) == 0 { millis(random, 300..=3000) } else { WEEK };
-        let has_trash = self.storage.has_trash || self.has(Activity::Trash);
-        let least = if self.has(Activity::Versions) { 2 } else { 0 };
-        Retention {
-            versions_keep: self.storage.versions_keep.max(least) as usize,
+        let has_trash = self.storage.has_trash || self.has(ClientActivity::Trash);
+        let min_versions = if self.has(ClientActivity::Versions) { 2 } else { 0 };
+        ModelRetention {
+            versions_keep: self.storage.versions_keep.max(min_versions) as usize,
             versions: period(),
             trash: if has_trash { period() } else { Duration::ZERO },
         }

@@ -42,17 +42,17 @@ use serde_json::json;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use self::actor::{Actor, Stage};
-use self::buckets::{Buckets, Kind};
+use self::actor::{ClientActor, WorkloadContext};
+use self::buckets::{BucketWorkload, BucketWorkloadKind};
 use self::ledger::TreeLedger;
-use self::mix::Mix;
-use self::mount::Mount;
-use self::request::Request;
-use crate::cluster::Cluster;
+use self::mix::WorkloadMix;
+use self::mount::MountWorkload;
+use self::request::WorkloadRequest;
+use crate::cluster::SimCluster;
 use crate::scenario::Disaster;
-use crate::world::{self, Group, millis};
+use crate::world::{self, CounterGroup, millis};
 use ringmaster_history::operation::{BASE, User};
-use ringmaster_history::{Rules, Verdict};
+use ringmaster_history::{LinearizabilityVerdict, TreeRules};
 
 /// The counters that a long run must reach.
 pub(crate) const EXPECTED: &[&str] = &[
@@ -102,37 +102,40 @@ pub(crate) const EXPECTED: &[&str] = &[
 /// How long after the end of the faults clients still try to learn the outcomes of their requests.
 const OVERTIME: Duration = Duration::from_secs(15);
 /// The maximum number of operations that one client has in flight. It bounds the search for a linearization.
-const MOST_IN_FLIGHT: usize = 3;
+const MAX_IN_FLIGHT: usize = 3;
 
 pub(crate) struct Workload {
-    stage: Arc<Stage>,
+    context: Arc<WorkloadContext>,
     random: Mutex<Rng>,
     /// The bucket and mount workloads are taken out while their tasks run.
-    buckets: Arc<Mutex<Option<Buckets>>>,
-    mount: Arc<Mutex<Option<Mount>>>,
+    buckets: Arc<Mutex<Option<BucketWorkload>>>,
+    mount: Arc<Mutex<Option<MountWorkload>>>,
 }
 
 impl Workload {
     /// Creates the users and their base folders.
-    pub(crate) async fn set_up(cluster: &Arc<Cluster>, mut random: Rng) -> anyhow::Result<Self> {
-        let mix = Mix::choose(&mut random, &cluster.scenario);
+    pub(crate) async fn set_up(cluster: &Arc<SimCluster>, mut random: Rng) -> anyhow::Result<Self> {
+        let mix = WorkloadMix::choose(&mut random, &cluster.scenario);
         note!("workload", "{mix:?}");
         let clients = (0..cluster.scenario.clients).map(|it| cluster.new_client(format!("client-{it}"))).collect();
         let (logins, ledger, background) = Default::default();
-        let stage = Arc::new(Stage { cluster: Arc::clone(cluster), mix, clients, logins, ledger, background });
-        let workload = Self { stage, random: Mutex::new(random), buckets: Arc::default(), mount: Arc::default() };
-        for user in (0..workload.stage.mix.users).map(User) {
-            let signed_up = workload.stage.clients[0].run(set_up_user(workload.thorough_actor(user))).await;
+        let context =
+            Arc::new(WorkloadContext { cluster: Arc::clone(cluster), mix, clients, logins, ledger, background });
+        let workload = Self { context, random: Mutex::new(random), buckets: Arc::default(), mount: Arc::default() };
+        for user in (0..workload.context.mix.users).map(User) {
+            let signed_up = workload.context.clients[0].run(set_up_user(workload.thorough_actor(user))).await;
             signed_up.flatten().with_context(|| format!("cannot set up {user:?}"))?;
         }
-        let kind = Kind::choose(&mut workload.random.lock());
+        let kind = BucketWorkloadKind::choose(&mut workload.random.lock());
         if let Some(kind) = kind {
-            let created = workload.stage.clients[0].run(Buckets::create(kind, workload.thorough_actor(User(0)))).await;
+            let created =
+                workload.context.clients[0].run(BucketWorkload::create(kind, workload.thorough_actor(User(0)))).await;
             *workload.buckets.lock() = Some(created.flatten().context("cannot set up the buckets")?);
         }
         // Only patched files are compacted, which replaces blobs that an index backup names.
         if workload.random.lock().u8(..4) == 0 || cluster.scenario.disaster == Some(Disaster::IndexRestore) {
-            let created = workload.stage.clients[0].run(Mount::create(workload.thorough_actor(User(0)))).await;
+            let created =
+                workload.context.clients[0].run(MountWorkload::create(workload.thorough_actor(User(0)))).await;
             *workload.mount.lock() = Some(created.flatten().context("cannot set up the mount")?);
         }
         Ok(workload)
@@ -141,45 +144,46 @@ impl Workload {
     /// Starts operations until `stop`, and waits for them. Clients work in simultaneous bursts, so that they collide.
     pub(crate) async fn run(&self, stop: CancellationToken) {
         const MEAN_BURST: u64 = 2;
-        let scenario = &self.stage.cluster.scenario;
-        let (begun, most_ms) = (Instant::now(), scenario.duration.as_millis() as u64);
+        let scenario = &self.context.cluster.scenario;
+        let (begun, max_ms) = (Instant::now(), scenario.duration.as_millis() as u64);
         let bursts = scenario.operations.div_ceil(scenario.clients * MEAN_BURST);
-        let mut starts: Vec<_> = (1..bursts).map(|_| begun + millis(&mut self.random.lock(), 0..=most_ms)).collect();
+        let mut starts: Vec<_> = (1..bursts).map(|_| begun + millis(&mut self.random.lock(), 0..=max_ms)).collect();
         starts.push(begun);
         starts.sort();
         let deadline = world::now() + scenario.duration + OVERTIME;
         let clients = (0..scenario.clients as u32).map(|client| {
-            let actor = Actor { client, deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
+            let actor = ClientActor { client, deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
             run_client(actor, &starts, &stop)
         });
         let buckets = self.buckets.lock().take();
         if let Some(buckets) = buckets {
-            let mut actor = Actor { deadline, ..self.thorough_actor(User(0)) };
-            let (work, place) = (buckets.work(actor.fork(), stop.clone()), Arc::clone(&self.buckets));
+            let mut actor = ClientActor { deadline, ..self.thorough_actor(User(0)) };
+            let (work, slot) = (buckets.work(actor.fork(), stop.clone()), Arc::clone(&self.buckets));
             actor.in_background(async move {
                 let buckets = work.await;
-                *place.lock() = Some(buckets);
+                *slot.lock() = Some(buckets);
             });
         }
         let mount = self.mount.lock().take();
         if let Some(mount) = mount {
-            let mut actor = Actor { deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
-            let (work, place) = (mount.work(actor.fork(), stop.clone()), Arc::clone(&self.mount));
+            let mut actor = ClientActor { deadline, is_thorough: false, ..self.thorough_actor(User(0)) };
+            let (work, slot) = (mount.work(actor.fork(), stop.clone()), Arc::clone(&self.mount));
             actor.in_background(async move {
                 let mount = work.await;
-                *place.lock() = Some(mount);
+                *slot.lock() = Some(mount);
             });
         }
         join_all(clients).await;
         loop {
-            let Some(task) = self.stage.background.lock().pop() else { break };
+            let Some(task) = self.context.background.lock().pop() else { break };
             _ = task.await;
         }
     }
 
-    /// Reads everything and checks the histories. Then it ends all unfinished uploads, and in some runs deletes all files.
+    /// Reads everything and checks the histories. Then it ends all unfinished uploads, and in some runs deletes all
+    /// files.
     pub(crate) async fn audit(&self) {
-        let Stage { mix, clients, .. } = &*self.stage;
+        let WorkloadContext { mix, clients, .. } = &*self.context;
         for owner in (0..mix.trees).map(User) {
             let mut actor = self.thorough_actor(owner);
             clients[0].run(async move { actor.audit().await }).await;
@@ -207,23 +211,25 @@ impl Workload {
     }
 
     fn check_histories(&self) {
-        let excuses = &self.stage.cluster.excuses;
-        for TreeLedger { history, .. } in &mut self.stage.ledger.lock().trees {
+        let excuses = &self.context.cluster.waivers;
+        for TreeLedger { history, .. } in &mut self.context.ledger.lock().trees {
             for rewind in excuses.rewinds() {
                 history.allow_rollback(rewind.since, rewind.until.unwrap_or_else(world::now));
-                world::count(Group::Check, "history with a rollback");
+                world::count(CounterGroup::Check, "history with a rollback");
             }
             for (floor, time) in crate::checks::id_floors() {
                 history.raise_floor(time, floor);
             }
             if let Some(since) = excuses.divergence() {
                 history.truncate(since);
-                world::count(Group::Check, "history cut short by a diverged node");
+                world::count(CounterGroup::Check, "history cut short by a diverged node");
             }
             match history.check() {
-                Verdict::Linearizable => world::count(Group::Check, "history linearizable"),
-                Verdict::Undecided => world::count(Group::Check, "history undecided: search limit"),
-                Verdict::Violated(explanation) => {
+                LinearizabilityVerdict::Linearizable => world::count(CounterGroup::Check, "history linearizable"),
+                LinearizabilityVerdict::Undecided => {
+                    world::count(CounterGroup::Check, "history undecided: search limit")
+                }
+                LinearizabilityVerdict::Violated(explanation) => {
                     let owner = history.rules.owner;
                     world::fail("linearizability", format_args!("in the tree of {owner:?}, {explanation}"));
                 }
@@ -232,9 +238,9 @@ impl Workload {
     }
 
     /// An actor for a user in that user's own tree, which retries until the deadline.
-    fn thorough_actor(&self, user: User) -> Actor {
-        Actor {
-            stage: Arc::clone(&self.stage),
+    fn thorough_actor(&self, user: User) -> ClientActor {
+        ClientActor {
+            context: Arc::clone(&self.context),
             random: self.random.lock().fork(),
             client: 0,
             user,
@@ -248,28 +254,30 @@ impl Workload {
     }
 }
 
-async fn set_up_user(mut actor: Actor) -> Option<()> {
+async fn set_up_user(mut actor: ClientActor) -> Option<()> {
     actor.sign_up().await?;
-    if actor.user.0 < actor.stage.mix.trees {
-        let retention = actor.stage.mix.retention(&mut actor.random);
+    if actor.user.0 < actor.context.mix.trees {
+        let retention = actor.context.mix.retention(&mut actor.random);
         let settings = json!({
             "path": BASE,
             "versions_keep": retention.versions_keep,
             "versions_ms": retention.versions.as_millis(),
             "trash_ms": retention.trash.as_millis(),
         });
-        for request in [Request::post("/mkdir", &json!({"path": BASE})), Request::post("/retention", &settings)] {
+        for request in
+            [WorkloadRequest::post("/mkdir", &json!({"path": BASE})), WorkloadRequest::post("/retention", &settings)]
+        {
             let request = request.keyed(&mut actor.ledger());
-            actor.insist(&request, u32::MAX).await?.ok()?;
+            actor.send_until_decided(&request, u32::MAX).await?.ok()?;
         }
-        actor.ledger().trees.push(TreeLedger::new(Rules { owner: actor.user, retention, refusal_order: &[] }));
+        actor.ledger().trees.push(TreeLedger::new(TreeRules { owner: actor.user, retention, refusal_order: &[] }));
     }
     Some(())
 }
 
 /// Within a burst, each operation follows the previous one at once, or when that has taken too long.
-async fn run_client(mut client: Actor, starts: &[Instant], stop: &CancellationToken) {
-    let process = Arc::clone(&client.stage.clients[client.client as usize]);
+async fn run_client(mut client: ClientActor, starts: &[Instant], stop: &CancellationToken) {
+    let process = Arc::clone(&client.context.clients[client.client as usize]);
     let mut in_flight: Vec<tokio::task::JoinHandle<()>> = Vec::new();
     for start in starts {
         if stop.run_until_cancelled(sleep_until(*start)).await.is_none() {
@@ -277,11 +285,11 @@ async fn run_client(mut client: Actor, starts: &[Instant], stop: &CancellationTo
         }
         for _ in 0..client.random.u32(1..=3) {
             in_flight.retain(|task| !task.is_finished());
-            if in_flight.len() >= MOST_IN_FLIGHT {
+            if in_flight.len() >= MAX_IN_FLIGHT {
                 break;
             }
-            let owner = User(client.random.u32(..client.stage.mix.trees));
-            let mut task = process.spawn(Actor { user: owner, owner, ..client.fork() }.act());
+            let owner = User(client.random.u32(..client.context.mix.trees));
+            let mut task = process.spawn(ClientActor { user: owner, owner, ..client.fork() }.act());
             if timeout(millis(&mut client.random, 20..=400), &mut task).await.is_err() {
                 in_flight.push(task);
             }

@@ -2,27 +2,28 @@
 
 use std::sync::Arc;
 
-use super::actor::{Actor, Attempt};
-use super::exchange::Response;
-use super::reply::{Invalid, reply};
-use super::request::{Request, kind};
+use super::actor::{AttemptResult, ClientActor};
+use super::exchange::WorkloadResponse;
+use super::reply::{InvalidReply, reply};
+use super::request::{WorkloadRequest, kind};
 use crate::world::millis;
-use ringmaster_history::operation::{Call, Moment, Outcome, Reply};
+use ringmaster_history::operation::{CallOutcome, EventTime, ModelCall, ModelReply};
 use ringmaster_protocol::problem::Code;
 
 /// After this many failures an ordinary client stops, unless it needs to learn an outcome.
-pub(super) const MOST_FAILURES: u32 = 5;
+pub(super) const MAX_FAILURES: u32 = 5;
 
-pub(super) struct Performed {
-    pub outcome: Outcome,
+pub(super) struct PerformedOperation {
+    pub outcome: CallOutcome,
     /// The response, if the operation succeeded.
-    pub response: Option<Response>,
+    pub response: Option<WorkloadResponse>,
 }
 
-impl Actor {
-    pub(super) fn request(&mut self, call: Call) -> Request {
-        let request = Request::of(call, self.owner, &self.ledger());
-        let takes_key = matches!(call, Call::BeginUpload(..)) || call.is_change() && !matches!(call, Call::LogOut);
+impl ClientActor {
+    pub(super) fn request(&mut self, call: ModelCall) -> WorkloadRequest {
+        let request = WorkloadRequest::of(call, self.owner, &self.ledger());
+        let takes_key =
+            matches!(call, ModelCall::BeginUpload(..)) || call.is_change() && !matches!(call, ModelCall::LogOut);
         if takes_key && self.wants_key() { request.keyed(&mut self.ledger()) } else { request }
     }
 
@@ -30,48 +31,53 @@ impl Actor {
         self.is_thorough || self.tends_to(|mix| mix.keyed) || !self.with_tree(|tree, _| tree.allows_unknown())
     }
 
-    pub(super) async fn perform(&mut self, call: Call) -> Outcome {
+    pub(super) async fn perform(&mut self, call: ModelCall) -> CallOutcome {
         let request = self.request(call);
         self.perform_as(kind(call), call, &request).await.outcome
     }
 
     /// Sends the attempts of one operation and records it.
-    pub(super) async fn perform_as(&mut self, kind: &'static str, call: Call, request: &Request) -> Performed {
+    pub(super) async fn perform_as(
+        &mut self,
+        kind: &'static str,
+        call: ModelCall,
+        request: &WorkloadRequest,
+    ) -> PerformedOperation {
         self.body_sent = Arc::default();
         let invoked = self.now();
         let (mut failures, mut is_in_doubt) = (0, false);
         let decided = loop {
-            let manner = self.manner(request, failures);
-            match self.attempt_in(manner, request).await {
-                Attempt::Success(response) => {
+            let options = self.send_options(request, failures);
+            match self.attempt_with(options, request).await {
+                AttemptResult::Success(response) => {
                     let Some(reply) = self.read_reply(call, request, &response) else { break None };
                     if response.interruption.is_none() || !self.is_thorough {
-                        break Some((Outcome::Success(reply), Some(response)));
+                        break Some((CallOutcome::Success(reply), Some(response)));
                     }
                 }
                 // This refusal is not stored under the key, so it says nothing about earlier attempts.
-                Attempt::Refused(Code::Unauthenticated) if is_in_doubt => break None,
-                Attempt::Refused(Code::RangeNotSatisfiable) => break None,
-                Attempt::Refused(code) => break Some((Outcome::Refused(code), None)),
-                Attempt::Unavailable => {}
-                Attempt::Unknown => is_in_doubt |= call.is_change() && manner.cut.is_none(),
+                AttemptResult::Refused(Code::Unauthenticated) if is_in_doubt => break None,
+                AttemptResult::Refused(Code::RangeNotSatisfiable) => break None,
+                AttemptResult::Refused(code) => break Some((CallOutcome::Refused(code), None)),
+                AttemptResult::Unavailable => {}
+                AttemptResult::Unknown => is_in_doubt |= call.is_change() && options.cut.is_none(),
             }
             failures += 1;
-            let is_hopeless = matches!(call, Call::Read(..)) && failures > 1 && self.may_be_unreadable();
+            let is_hopeless = matches!(call, ModelCall::Read(..)) && failures > 1 && self.may_be_unreadable();
             if is_hopeless || is_in_doubt && !request.has_key() || !self.retries(failures, is_in_doubt).await {
                 break None;
             }
         };
-        let undecided = if is_in_doubt { Outcome::Unknown } else { Outcome::NoEffect };
+        let undecided = if is_in_doubt { CallOutcome::Unknown } else { CallOutcome::NoEffect };
         let (outcome, response) = decided.unwrap_or((undecided, None));
         self.record(kind, call, self.earliest(invoked, &outcome), outcome.clone());
-        if request.has_key() && !matches!(outcome, Outcome::Unknown | Outcome::NoEffect) {
+        if request.has_key() && !matches!(outcome, CallOutcome::Unknown | CallOutcome::NoEffect) {
             self.sometimes_repeat(call, request, &outcome);
         }
-        Performed { outcome, response }
+        PerformedOperation { outcome, response }
     }
 
-    pub(super) fn sometimes_repeat(&mut self, call: Call, request: &Request, outcome: &Outcome) {
+    pub(super) fn sometimes_repeat(&mut self, call: ModelCall, request: &WorkloadRequest, outcome: &CallOutcome) {
         if self.session.is_none() && self.tends_to(|mix| mix.repeats) {
             let later = self.fork();
             self.in_background(later.repeat(call, request.clone(), outcome.clone()));
@@ -79,8 +85,8 @@ impl Actor {
     }
 
     /// A write can be refused at once, but it cannot take effect before its last byte is sent.
-    pub(super) fn earliest(&self, invoked: Moment, outcome: &Outcome) -> Moment {
-        self.body_sent.get().copied().filter(|_| !matches!(outcome, Outcome::Refused(_))).unwrap_or(invoked)
+    pub(super) fn earliest(&self, invoked: EventTime, outcome: &CallOutcome) -> EventTime {
+        self.body_sent.get().copied().filter(|_| !matches!(outcome, CallOutcome::Refused(_))).unwrap_or(invoked)
     }
 
     /// Decides whether to send another attempt, and waits until it is time.
@@ -91,22 +97,27 @@ impl Actor {
             }
             self.wait_a_while().await;
         }
-        (self.is_thorough || is_in_doubt || failures < MOST_FAILURES) && self.back_off(failures).await
+        (self.is_thorough || is_in_doubt || failures < MAX_FAILURES) && self.back_off(failures).await
     }
 
     /// Waits for long enough that other clients change the same files.
     pub(super) async fn wait_a_while(&mut self) {
-        let most_ms = (self.stage.cluster.scenario.duration.as_millis() as u64 / 2).min(5000);
-        tokio::time::sleep(millis(&mut self.random, 0..=most_ms)).await;
+        let max_ms = (self.context.cluster.scenario.duration.as_millis() as u64 / 2).min(5000);
+        tokio::time::sleep(millis(&mut self.random, 0..=max_ms)).await;
     }
 
-    pub(super) fn read_reply(&self, call: Call, request: &Request, response: &Response) -> Option<Reply> {
+    pub(super) fn read_reply(
+        &self,
+        call: ModelCall,
+        request: &WorkloadRequest,
+        response: &WorkloadResponse,
+    ) -> Option<ModelReply> {
         let reply = reply(call, request, response, &mut self.ledger());
         match &reply {
             Ok(_) => {}
-            Err(Invalid::WrongByte(problem)) => self.fail("wrong byte", request, problem),
-            Err(Invalid::Malformed) if self.stage.cluster.excuses.divergence().is_some() => {}
-            Err(Invalid::Malformed) => {
+            Err(InvalidReply::WrongByte(problem)) => self.fail("wrong byte", request, problem),
+            Err(InvalidReply::Malformed) if self.context.cluster.waivers.divergence().is_some() => {}
+            Err(InvalidReply::Malformed) => {
                 let (headers, body) = (&response.headers, String::from_utf8_lossy(&response.body));
                 self.fail("malformed response", request, format_args!("{headers:?} {body:.500}"));
             }
@@ -115,17 +126,19 @@ impl Actor {
     }
 
     /// Sends a request again after its response: it must get the same one, or be refused if its bytes differ.
-    async fn repeat(mut self, call: Call, mut request: Request, first: Outcome) {
+    async fn repeat(mut self, call: ModelCall, mut request: WorkloadRequest, first: CallOutcome) {
         self.wait_a_while().await;
         let mut expected = first;
-        if request.is_upload && matches!(expected, Outcome::Success(_)) && self.random.u32(..4) == 0 {
+        if request.is_upload && matches!(expected, CallOutcome::Success(_)) && self.random.u32(..4) == 0 {
             request.body = self.other_bytes(&request.body);
-            expected = Outcome::Refused(Code::IdempotencyKeyReused);
+            expected = CallOutcome::Refused(Code::IdempotencyKeyReused);
         }
         let Some(result) = self.attempt_again(call, &request).await else { return };
         let outcome = match result {
-            Ok(response) => self.read_reply(call, &request, &response).map_or(Outcome::Unknown, Outcome::Success),
-            Err(code) => Outcome::Refused(code),
+            Ok(response) => {
+                self.read_reply(call, &request, &response).map_or(CallOutcome::Unknown, CallOutcome::Success)
+            }
+            Err(code) => CallOutcome::Refused(code),
         };
         if outcome != expected {
             self.fail("idempotency", &request, format_args!("{call:?} again gets {outcome:?}, not {expected:?}"));
@@ -133,20 +146,24 @@ impl Actor {
     }
 
     /// One more attempt of a finished operation. `None` if its result proves nothing.
-    pub(super) async fn attempt_again(&mut self, call: Call, request: &Request) -> Option<Result<Response, Code>> {
+    pub(super) async fn attempt_again(
+        &mut self,
+        call: ModelCall,
+        request: &WorkloadRequest,
+    ) -> Option<Result<WorkloadResponse, Code>> {
         if self.may_have_forgotten() {
             return None;
         }
         let invoked = self.now();
         let attempt = self.attempt(request, 0).await;
         if self.may_have_forgotten() {
-            self.record("repetition", call, invoked, Outcome::Unknown);
+            self.record("repetition", call, invoked, CallOutcome::Unknown);
             return None;
         }
         let result = match attempt {
-            Attempt::Success(response) => Ok(response),
-            Attempt::Refused(code) => Err(code),
-            Attempt::Unavailable | Attempt::Unknown => return None,
+            AttemptResult::Success(response) => Ok(response),
+            AttemptResult::Refused(code) => Err(code),
+            AttemptResult::Unavailable | AttemptResult::Unknown => return None,
         };
         self.ledger().count("repetition", if result.is_ok() { "done" } else { "refused" });
         Some(result)

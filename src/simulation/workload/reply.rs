@@ -2,67 +2,74 @@
 
 use base64::Engine as _;
 
-use super::content::Contents;
-use super::exchange::Response;
-use super::ledger::Ledger;
-use super::request::Request;
-use ringmaster_history::operation::{Call, Content, Path, Reply, Seen, User};
-use ringmaster_protocol::api::{Listing, Locked, Stat};
-use ringmaster_protocol::versions::{Emptied, Trash, Versions};
+use super::content::GeneratedContents;
+use super::exchange::WorkloadResponse;
+use super::ledger::WorkloadLedger;
+use super::request::WorkloadRequest;
+use ringmaster_history::operation::{Content, ModelCall, ModelPath, ModelReply, ObservedItem, User};
+use ringmaster_protocol::api::{EntryInfo, EntryList, LockResponse};
+use ringmaster_protocol::versions::{EmptyTrashResponse, TrashList, VersionList};
 
-pub(super) enum Invalid {
+pub(super) enum InvalidReply {
     /// The response lacks something that the API documents.
     Malformed,
     /// The response has or describes bytes that were never written to this file.
     WrongByte(String),
 }
 
-use Invalid::{Malformed, WrongByte};
+use InvalidReply::{Malformed, WrongByte};
 
-pub(super) fn reply(call: Call, request: &Request, response: &Response, ledger: &mut Ledger) -> Result<Reply, Invalid> {
+pub(super) fn reply(
+    call: ModelCall,
+    request: &WorkloadRequest,
+    response: &WorkloadResponse,
+    ledger: &mut WorkloadLedger,
+) -> Result<ModelReply, InvalidReply> {
     let contents = &ledger.contents;
     Ok(match call {
-        Call::Read(path, _) => {
+        ModelCall::Read(path, _) => {
             let content = downloaded(request, response, contents)?;
-            Reply::Item(tagged(path, content, response).ok_or(Malformed)?)
+            ModelReply::Item(tagged(path, content, response).ok_or(Malformed)?)
         }
-        Call::Write(..)
-        | Call::Stat(_)
-        | Call::MakeFolder(_)
-        | Call::Move { .. }
-        | Call::Copy { .. }
-        | Call::RestoreVersion(..)
-        | Call::RestoreTrashed { .. } => Reply::Item(seen(&response.json().ok_or(Malformed)?, contents)?),
-        Call::List(_) => {
-            let listing = response.json::<Listing>().filter(|it| it.next_cursor.is_none()).ok_or(Malformed)?;
+        ModelCall::Write(..)
+        | ModelCall::Stat(_)
+        | ModelCall::MakeFolder(_)
+        | ModelCall::Move { .. }
+        | ModelCall::Copy { .. }
+        | ModelCall::RestoreVersion(..)
+        | ModelCall::RestoreTrashed { .. } => ModelReply::Item(seen(&response.json().ok_or(Malformed)?, contents)?),
+        ModelCall::List(_) => {
+            let listing = response.json::<EntryList>().filter(|it| it.next_cursor.is_none()).ok_or(Malformed)?;
             let mut listed = listing.files.iter().map(|stat| seen(stat, contents)).collect::<Result<Vec<_>, _>>()?;
             listed.sort_by_key(|seen| seen.path);
-            Reply::Items(listed)
+            ModelReply::Items(listed)
         }
-        Call::ListVersions(_) => {
-            let listed = response.json::<Versions>().ok_or(Malformed)?.versions;
+        ModelCall::ListVersions(_) => {
+            let listed = response.json::<VersionList>().ok_or(Malformed)?.versions;
             let rows = listed.iter().map(|it| Ok((it.version, described(it.size, it.sha256.as_deref(), contents)?)));
-            Reply::Versions(rows.collect::<Result<_, _>>()?)
+            ModelReply::Versions(rows.collect::<Result<_, _>>()?)
         }
-        Call::ListTrash => {
-            let listed = response.json::<Trash>().ok_or(Malformed)?.entries;
-            let rows = listed.iter().map(|entry| Some((entry.file_id, Path::parse(&entry.path)?)));
-            Reply::Trash(rows.collect::<Option<_>>().ok_or(Malformed)?)
+        ModelCall::ListTrash => {
+            let listed = response.json::<TrashList>().ok_or(Malformed)?.entries;
+            let rows = listed.iter().map(|entry| Some((entry.file_id, ModelPath::parse(&entry.path)?)));
+            ModelReply::Trash(rows.collect::<Option<_>>().ok_or(Malformed)?)
         }
-        Call::EmptyTrash(_) => Reply::Emptied(response.json::<Emptied>().ok_or(Malformed)?.removed),
-        Call::Lock { token, .. } | Call::Renew(token, _) => {
-            let locked: Locked = response.json().ok_or(Malformed)?;
+        ModelCall::EmptyTrash(_) => {
+            ModelReply::Emptied(response.json::<EmptyTrashResponse>().ok_or(Malformed)?.removed)
+        }
+        ModelCall::Lock { token, .. } | ModelCall::Renew(token, _) => {
+            let locked: LockResponse = response.json().ok_or(Malformed)?;
             ledger.tokens.entry(token).or_insert(locked.lock_token);
-            Reply::Fence(locked.fence)
+            ModelReply::Fence(locked.fence)
         }
-        _ => Reply::Done,
+        _ => ModelReply::Done,
     })
 }
 
 /// The version that the response's `ETag` names.
-pub(super) fn tagged(path: Path, content: Content, response: &Response) -> Option<Seen> {
+pub(super) fn tagged(path: ModelPath, content: Content, response: &WorkloadResponse) -> Option<ObservedItem> {
     let (id, version) = response.header("etag")?.trim_matches('"').split_once('-')?;
-    Some(Seen {
+    Some(ObservedItem {
         path,
         id: id.parse().ok()?,
         version: Some((version.parse().ok()?, content)),
@@ -71,7 +78,7 @@ pub(super) fn tagged(path: Path, content: Content, response: &Response) -> Optio
     })
 }
 
-fn seen(stat: &Stat, contents: &Contents) -> Result<Seen, Invalid> {
+fn seen(stat: &EntryInfo, contents: &GeneratedContents) -> Result<ObservedItem, InvalidReply> {
     let version = match stat.version.zip(stat.size) {
         Some((version, size)) => Some((version, described(size, stat.sha256.as_deref(), contents)?)),
         None => None,
@@ -79,14 +86,20 @@ fn seen(stat: &Stat, contents: &Contents) -> Result<Seen, Invalid> {
     let user = |name: &str| name.strip_prefix("user")?.parse().ok().map(User);
     let locked_by = stat.lock.as_ref().map(|lock| user(&lock.owner).ok_or(Malformed)).transpose()?;
     let fence = stat.lock.as_ref().map(|lock| lock.fence);
-    Ok(Seen { path: Path::parse(&stat.path).ok_or(Malformed)?, id: stat.file_id, version, locked_by, fence })
+    Ok(ObservedItem {
+        path: ModelPath::parse(&stat.path).ok_or(Malformed)?,
+        id: stat.file_id,
+        version,
+        locked_by,
+        fence,
+    })
 }
 
-fn described(size: u64, sha256: Option<&str>, contents: &Contents) -> Result<Content, Invalid> {
+fn described(size: u64, sha256: Option<&str>, contents: &GeneratedContents) -> Result<Content, InvalidReply> {
     identify(size, sha256.map(hex::decode).transpose().map_err(|_| Malformed)?, contents)
 }
 
-fn identify(size: u64, digest: Option<Vec<u8>>, contents: &Contents) -> Result<Content, Invalid> {
+fn identify(size: u64, digest: Option<Vec<u8>>, contents: &GeneratedContents) -> Result<Content, InvalidReply> {
     let digest = digest.map(<[u8; 32]>::try_from).transpose().map_err(|_| Malformed)?;
     contents.find(size, digest).ok_or_else(|| {
         WrongByte(format!("no client has written {size} bytes with the digest {:?}", digest.map(hex::encode)))
@@ -94,10 +107,14 @@ fn identify(size: u64, digest: Option<Vec<u8>>, contents: &Contents) -> Result<C
 }
 
 /// The content that the headers describe, if the body is the requested part of it, or a prefix after an interruption.
-fn downloaded(request: &Request, response: &Response, contents: &Contents) -> Result<Content, Invalid> {
+fn downloaded(
+    request: &WorkloadRequest,
+    response: &WorkloadResponse,
+    contents: &GeneratedContents,
+) -> Result<Content, InvalidReply> {
     let length = response.number("content-length").ok_or(Malformed)?;
     let (first, size) = match request.headers.iter().find(|(name, _)| *name == "range") {
-        Some((_, asked)) => served_range(asked, response, length).ok_or(Malformed)?,
+        Some((_, requested)) => served_range(requested, response, length).ok_or(Malformed)?,
         None => (0, length),
     };
     let decode = |field: &str| {
@@ -115,8 +132,8 @@ fn downloaded(request: &Request, response: &Response, contents: &Contents) -> Re
 }
 
 /// The first byte and the size of the file, if the response has the range `bytes=FIRST-LAST`.
-fn served_range(asked: &str, response: &Response, length: usize) -> Option<(usize, usize)> {
-    let (first, last) = asked.strip_prefix("bytes=")?.split_once('-')?;
+fn served_range(requested: &str, response: &WorkloadResponse, length: usize) -> Option<(usize, usize)> {
+    let (first, last) = requested.strip_prefix("bytes=")?.split_once('-')?;
     let (served, size) = response.header("content-range")?.split_once('/')?;
     let (first, last, size): (usize, usize, usize) = (first.parse().ok()?, last.parse().ok()?, size.parse().ok()?);
     let last = last.min(size.checked_sub(1)?);

@@ -8,19 +8,24 @@ use futures_util::FutureExt as _;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
-use super::{Connection, Pool};
-use crate::identity::Identity;
+use super::{ConnectionPool, PooledConnection};
+use crate::identity::MemberIdentity;
 
 /// Returns the connection to the pool with the last frame. Dropping the body earlier closes the connection.
-pub(super) struct Streamed {
+pub(super) struct PooledResponseBody {
     body: Incoming,
-    connection: Option<Box<Connection>>,
-    pool: Pool,
-    peer: Identity,
+    connection: Option<Box<PooledConnection>>,
+    pool: ConnectionPool,
+    peer: MemberIdentity,
 }
 
-impl Streamed {
-    pub(super) fn new(body: Incoming, connection: Box<Connection>, pool: Pool, peer: Identity) -> Self {
+impl PooledResponseBody {
+    pub(super) fn new(
+        body: Incoming,
+        connection: Box<PooledConnection>,
+        pool: ConnectionPool,
+        peer: MemberIdentity,
+    ) -> Self {
         Self { body, connection: Some(connection), pool, peer }
     }
 
@@ -29,12 +34,12 @@ impl Streamed {
         if let Some(mut connection) = self.connection.take()
             && connection.is_ready()
         {
-            self.pool.keep(self.peer, connection);
+            self.pool.release(self.peer, connection);
         }
     }
 }
 
-impl Body for Streamed {
+impl Body for PooledResponseBody {
     type Data = Bytes;
     type Error = hyper::Error;
 

@@ -1,7 +1,7 @@
 //! Bodies on the simulated network, framed as HTTP/1.1 frames them.
 //!
-//! Polling a body runs its sender's code, which must pause and end with the sender's process. The network therefore gets
-//! only bytes, or a pipe that a task of the sender fills.
+//! Polling a body runs its sender's code, which must pause and end with the sender's process. The network therefore
+//! gets only bytes, or a pipe that a task of the sender fills.
 
 use std::error::Error;
 use std::io;
@@ -23,11 +23,15 @@ use ringmaster_platform::task::BoxedTask;
 use ringmaster_types::simulation::tuned;
 
 type BoxError = Box<dyn Error + Send + Sync>;
-type Polled = Poll<Option<Result<Frame<Bytes>, BoxError>>>;
+type FramePoll = Poll<Option<Result<Frame<Bytes>, BoxError>>>;
 
 /// Prepares a body for the network and adds the header that frames it. Unless the body is complete at once, the caller
 /// must run the returned task, which ends if the receiver is gone or has not read for `stall_timeout`.
-pub fn transmit<B>(headers: &mut HeaderMap, body: B, stall_timeout: Duration) -> (network::Body, Option<BoxedTask<()>>)
+pub fn transmit<B>(
+    headers: &mut HeaderMap,
+    body: B,
+    stall_timeout: Duration,
+) -> (network::HostNetworkBody, Option<BoxedTask<()>>)
 where
     B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
@@ -37,57 +41,62 @@ where
         Some(length) => headers.insert(header::CONTENT_LENGTH, length.into()),
         None => headers.insert(header::TRANSFER_ENCODING, HeaderValue::from_static("chunked")),
     };
-    let mut source = Source { body: body.map_err(Into::into).boxed_unsync(), left: length };
+    let mut source = BodyPump { body: body.map_err(Into::into).boxed_unsync(), remaining: length };
     let first = source.poll_piece(&mut Context::from_waker(Waker::noop()));
     match first {
-        Poll::Ready(Some(Piece::End)) => (network::Body::default(), None),
-        Poll::Ready(Some(Piece::Data(bytes))) if source.left == Some(0) => {
+        Poll::Ready(Some(PipeFrame::End)) => (network::HostNetworkBody::default(), None),
+        Poll::Ready(Some(PipeFrame::Data(bytes))) if source.remaining == Some(0) => {
             (Full::new(bytes).map_err(|never| match never {}).boxed_unsync(), None)
         }
         first => {
             let (sender, pieces) = mpsc::channel(tuned("pieces in a socket buffer", 16, 1..=16) as usize);
-            (Pipe { pieces, left: length }.boxed_unsync(), Some(Box::pin(source.pump(first, sender, stall_timeout))))
+            (
+                PipeBody { pieces, remaining: length }.boxed_unsync(),
+                Some(Box::pin(source.pump(first, sender, stall_timeout))),
+            )
         }
     }
 }
 
-enum Piece {
+enum PipeFrame {
     Data(Bytes),
     Trailers(HeaderMap),
     End,
 }
 
-struct Source {
-    body: network::Body,
+struct BodyPump {
+    body: network::HostNetworkBody,
     /// Bytes that the declared length still requires.
-    left: Option<u64>,
+    remaining: Option<u64>,
 }
 
-impl Source {
+impl BodyPump {
     /// `None` if the body fails or ends early. Like hyper, it does not poll the body beyond the declared length.
-    fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<Option<Piece>> {
-        while self.left != Some(0) {
+    fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<Option<PipeFrame>> {
+        while self.remaining != Some(0) {
             let mut bytes = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 Some(Ok(frame)) => match frame.into_trailers() {
-                    Ok(trailers) if self.left.is_none() => return Poll::Ready(Some(Piece::Trailers(trailers))),
+                    Ok(trailers) if self.remaining.is_none() => {
+                        return Poll::Ready(Some(PipeFrame::Trailers(trailers)));
+                    }
                     Ok(_) => continue,
                     Err(frame) => frame.into_data().unwrap_or_default(),
                 },
-                None if self.left.is_none() => break,
+                None if self.remaining.is_none() => break,
                 None | Some(Err(_)) => return Poll::Ready(None),
             };
-            if let Some(left) = &mut self.left {
-                bytes.truncate(usize::try_from(*left).unwrap_or(usize::MAX));
-                *left -= bytes.len() as u64;
+            if let Some(remaining) = &mut self.remaining {
+                bytes.truncate(usize::try_from(*remaining).unwrap_or(usize::MAX));
+                *remaining -= bytes.len() as u64;
             }
             if !bytes.is_empty() {
-                return Poll::Ready(Some(Piece::Data(bytes)));
+                return Poll::Ready(Some(PipeFrame::Data(bytes)));
             }
         }
-        Poll::Ready(Some(Piece::End))
+        Poll::Ready(Some(PipeFrame::End))
     }
 
-    async fn pump(mut self, mut next: Poll<Option<Piece>>, pipe: mpsc::Sender<Piece>, stall_timeout: Duration) {
+    async fn pump(mut self, mut next: Poll<Option<PipeFrame>>, pipe: mpsc::Sender<PipeFrame>, stall_timeout: Duration) {
         let mut closed = std::pin::pin!(pipe.closed());
         loop {
             let piece = match std::mem::replace(&mut next, Poll::Pending) {
@@ -99,7 +108,7 @@ impl Source {
                 },
             };
             let Some(piece) = piece else { return };
-            let is_last = matches!(piece, Piece::End) || self.left == Some(0);
+            let is_last = matches!(piece, PipeFrame::End) || self.remaining == Some(0);
             let is_sent = match pipe.try_send(piece) {
                 Ok(()) => true,
                 Err(full) => pipe.send_timeout(full.into_inner(), stall_timeout).await.is_ok(),
@@ -111,27 +120,27 @@ impl Source {
     }
 }
 
-struct Pipe {
-    pieces: mpsc::Receiver<Piece>,
-    left: Option<u64>,
+struct PipeBody {
+    pieces: mpsc::Receiver<PipeFrame>,
+    remaining: Option<u64>,
 }
 
-impl Body for Pipe {
+impl Body for PipeBody {
     type Data = Bytes;
     type Error = BoxError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> FramePoll {
         if self.is_end_stream() {
             return Poll::Ready(None);
         }
         Poll::Ready(match ready!(self.pieces.poll_recv(context)) {
-            Some(Piece::Data(bytes)) => {
-                self.left = self.left.map(|left| left - bytes.len() as u64);
+            Some(PipeFrame::Data(bytes)) => {
+                self.remaining = self.remaining.map(|remaining| remaining - bytes.len() as u64);
                 Some(Ok(Frame::data(bytes)))
             }
-            Some(Piece::Trailers(trailers)) => Some(Ok(Frame::trailers(trailers))),
-            Some(Piece::End) => {
-                self.left = Some(0);
+            Some(PipeFrame::Trailers(trailers)) => Some(Ok(Frame::trailers(trailers))),
+            Some(PipeFrame::End) => {
+                self.remaining = Some(0);
                 None
             }
             None => Some(Err(io::Error::from(io::ErrorKind::UnexpectedEof).into())),
@@ -139,25 +148,25 @@ impl Body for Pipe {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.left == Some(0)
+        self.remaining == Some(0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.left.map_or_else(SizeHint::new, SizeHint::with_exact)
+        self.remaining.map_or_else(SizeHint::new, SizeHint::with_exact)
     }
 }
 
 /// A body from the simulated network. Like hyper's, it is `Sync`.
-pub struct Received {
-    body: Mutex<network::Body>,
+pub struct SimulatedBody {
+    body: Mutex<network::HostNetworkBody>,
     deadline: Option<Instant>,
     timer: Option<Pin<Box<Sleep>>>,
     /// The task that sends the request's body, which ends with the connection.
     _sending: Option<AbortOnDropHandle<()>>,
 }
 
-impl Received {
-    pub fn new(body: network::Body) -> Self {
+impl SimulatedBody {
+    pub fn new(body: network::HostNetworkBody) -> Self {
         Self { body: Mutex::new(body), deadline: None, timer: None, _sending: None }
     }
 
@@ -170,11 +179,11 @@ impl Received {
     }
 }
 
-impl Body for Received {
+impl Body for SimulatedBody {
     type Data = Bytes;
     type Error = BoxError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> FramePoll {
         let polled = Pin::new(self.body.get_mut()).poll_frame(context);
         let Some(deadline) = self.deadline.filter(|_| polled.is_pending()) else { return polled };
         ready!(self.timer.get_or_insert_with(|| Box::pin(sleep_until(deadline))).as_mut().poll(context));

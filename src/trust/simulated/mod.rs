@@ -17,9 +17,9 @@ use rustls::CertificateError;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
-pub use self::bodies::{Received, transmit};
-use super::credentials::Credentials;
-use super::identity::{Expected, Identity, Proven};
+pub use self::bodies::{SimulatedBody, transmit};
+use super::credentials::MemberCredentials;
+use super::identity::{AuthenticatedPeer, ExpectedPeer, MemberIdentity};
 use super::route::route_name;
 use ringmaster_platform::{host, network, task};
 
@@ -28,35 +28,35 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The client's side of a handshake between members.
 #[derive(Clone, Debug)]
-pub struct Caller {
+pub struct SimulatedCaller {
     /// A snapshot, because a request may arrive long after its connection was made.
-    credentials: Credentials,
-    expected: Expected,
+    credentials: MemberCredentials,
+    expected: ExpectedPeer,
 }
 
-impl Caller {
-    pub fn new(credentials: &Credentials, expected: Expected) -> Self {
+impl SimulatedCaller {
+    pub fn new(credentials: &MemberCredentials, expected: ExpectedPeer) -> Self {
         Self { credentials: credentials.clone(), expected }
     }
 
     /// The route name that its ClientHello would carry.
     pub fn route_name(&self) -> Option<Vec<u8>> {
         match self.expected {
-            Expected::Member(Identity::FileServer(uuid)) => Some(route_name(uuid)),
+            ExpectedPeer::Member(MemberIdentity::FileServer(uuid)) => Some(route_name(uuid)),
             _ => None,
         }
     }
 
     /// Whether the caller has the certificate of a directory node or a file server.
     pub fn is_server(&self) -> bool {
-        let identity = self.credentials.shown().map(|shown| shown.proven.identity);
-        matches!(identity, Some(Identity::Directory(_) | Identity::FileServer(_)))
+        let identity = self.credentials.certificate_info().map(|info| info.peer.identity);
+        matches!(identity, Some(MemberIdentity::Directory(_) | MemberIdentity::FileServer(_)))
     }
 }
 
 /// Marks the response that stands for a handshake that the client has aborted.
 #[derive(Clone)]
-struct Aborted(Arc<rustls::Error>);
+struct AbortedHandshake(Arc<rustls::Error>);
 
 /// Sends a request with an absolute URI from the current simulated process. `timeout` includes the response's body.
 ///
@@ -64,9 +64,9 @@ struct Aborted(Arc<rustls::Error>);
 /// As [`network::Network::send`], and `TimedOut`.
 pub async fn exchange<B>(
     request: Request<B>,
-    caller: Option<Caller>,
+    caller: Option<SimulatedCaller>,
     timeout: Option<Duration>,
-) -> io::Result<Response<Received>>
+) -> io::Result<Response<SimulatedBody>>
 where
     B: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
 {
@@ -74,8 +74,8 @@ where
     let deadline = timeout.map(|timeout| Instant::now() + timeout);
     let (mut head, body) = request.into_parts();
     head.headers.insert(header::HOST, authority(&head.uri)?);
-    if let Some(Caller { credentials, expected }) = caller {
-        head.extensions.insert(Caller { credentials: credentials.snapshot(), expected });
+    if let Some(SimulatedCaller { credentials, expected }) = caller {
+        head.extensions.insert(SimulatedCaller { credentials: credentials.snapshot(), expected });
     }
     let is_bodiless = body.is_end_stream() && !head.headers.contains_key(header::CONTENT_LENGTH);
     let (body, pump) = transmit(&mut head.headers, body, STALL_TIMEOUT);
@@ -88,10 +88,10 @@ where
         Some(deadline) => timeout_at(deadline, response).await.map_err(|_| io::ErrorKind::TimedOut)??,
         None => response.await?,
     };
-    if let Some(Aborted(error)) = response.extensions().get() {
+    if let Some(AbortedHandshake(error)) = response.extensions().get() {
         return Err(io::Error::new(io::ErrorKind::ConnectionRefused, rustls::Error::clone(error)));
     }
-    Ok(response.map(|body| Received::new(body).until(deadline).sending(pump)))
+    Ok(response.map(|body| SimulatedBody::new(body).until(deadline).sending(pump)))
 }
 
 fn authority(uri: &Uri) -> io::Result<HeaderValue> {
@@ -101,9 +101,9 @@ fn authority(uri: &Uri) -> io::Result<HeaderValue> {
 
 /// Why a connection ends before its request is read.
 #[derive(Debug)]
-pub enum Rejection {
+pub enum HandshakeRejection {
     /// The client rejects the server. It learns this from the response.
-    ByClient(Box<Response<network::Body>>),
+    ByClient(Box<Response<network::HostNetworkBody>>),
     /// In TLS 1.3 the client has sent its request by then, and sees a broken connection.
     ByServer,
 }
@@ -115,24 +115,25 @@ pub enum Rejection {
 /// When either side would reject the other's certificate.
 pub fn accept<B>(
     request: &mut Request<B>,
-    own: &Credentials,
-    allows_strangers: bool,
-) -> Result<Option<Proven>, Rejection> {
-    let Caller { credentials, expected } = request.extensions_mut().remove().ok_or(Rejection::ByServer)?;
+    own: &MemberCredentials,
+    allows_anonymous: bool,
+) -> Result<Option<AuthenticatedPeer>, HandshakeRejection> {
+    let SimulatedCaller { credentials, expected } =
+        request.extensions_mut().remove().ok_or(HandshakeRejection::ByServer)?;
     let aborted = |error: rustls::Error| {
-        let mut response = Response::<network::Body>::default();
-        response.extensions_mut().insert(Aborted(Arc::new(error)));
-        Rejection::ByClient(Box::new(response))
+        let mut response = Response::<network::HostNetworkBody>::default();
+        response.extensions_mut().insert(AbortedHandshake(Arc::new(error)));
+        HandshakeRejection::ByClient(Box::new(response))
     };
-    let server = own.shown().ok_or_else(|| aborted(rustls::Error::NoCertificatesPresented))?;
+    let server = own.certificate_info().ok_or_else(|| aborted(rustls::Error::NoCertificatesPresented))?;
     credentials.verify(&server).map_err(|error| aborted(error.into()))?;
-    if !expected.allows(server.proven.identity) {
+    if !expected.allows(server.peer.identity) {
         return Err(aborted(CertificateError::NotValidForName.into()));
     }
-    match credentials.shown() {
-        Some(client) if own.verify(&client).is_ok() => Ok(Some(client.proven)),
-        None if allows_strangers => Ok(None),
-        _ => Err(Rejection::ByServer),
+    match credentials.certificate_info() {
+        Some(client) if own.verify(&client).is_ok() => Ok(Some(client.peer)),
+        None if allows_anonymous => Ok(None),
+        _ => Err(HandshakeRejection::ByServer),
     }
 }
 

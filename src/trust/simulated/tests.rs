@@ -11,31 +11,35 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_types::NodeId;
 
-const NODE: Identity = Identity::Directory(NodeId(1));
+const NODE: MemberIdentity = MemberIdentity::Directory(NodeId(1));
 
-fn member(secret: u8, identity: Identity) -> Credentials {
+fn member(secret: u8, identity: MemberIdentity) -> MemberCredentials {
     let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).expect("a CA");
-    Credentials::issued(&authority, identity, &SharedClock::system()).expect("a certificate")
+    MemberCredentials::issued(&authority, identity, &SharedClock::system()).expect("a certificate")
 }
 
-fn handshake(client: &Credentials, expected: Identity, allows_strangers: bool) -> Result<Option<Identity>, Rejection> {
+fn handshake(
+    client: &MemberCredentials,
+    expected: MemberIdentity,
+    allows_anonymous: bool,
+) -> Result<Option<MemberIdentity>, HandshakeRejection> {
     let mut request = Request::new(());
-    request.extensions_mut().insert(Caller::new(client, Expected::Member(expected)));
-    Ok(accept(&mut request, &member(1, NODE), allows_strangers)?.map(|proven| proven.identity))
+    request.extensions_mut().insert(SimulatedCaller::new(client, ExpectedPeer::Member(expected)));
+    Ok(accept(&mut request, &member(1, NODE), allows_anonymous)?.map(|proven| proven.identity))
 }
 
 #[test]
 fn each_side_checks_the_other() {
-    let (operator, foreign) = (member(1, Identity::Operator), member(2, Identity::Operator));
-    assert!(matches!(handshake(&operator, NODE, false), Ok(Some(Identity::Operator))));
-    assert!(matches!(handshake(&operator, Identity::LockService, false), Err(Rejection::ByClient(_))));
-    assert!(matches!(handshake(&foreign, NODE, true), Err(Rejection::ByClient(_))));
+    let (operator, foreign) = (member(1, MemberIdentity::Operator), member(2, MemberIdentity::Operator));
+    assert!(matches!(handshake(&operator, NODE, false), Ok(Some(MemberIdentity::Operator))));
+    assert!(matches!(handshake(&operator, MemberIdentity::LockService, false), Err(HandshakeRejection::ByClient(_))));
+    assert!(matches!(handshake(&foreign, NODE, true), Err(HandshakeRejection::ByClient(_))));
     foreign.believe(operator.authorities());
-    assert!(matches!(handshake(&foreign, NODE, true), Err(Rejection::ByServer)));
+    assert!(matches!(handshake(&foreign, NODE, true), Err(HandshakeRejection::ByServer)));
 
-    let stranger = Credentials::new(operator.authorities()[0], SharedClock::system());
+    let stranger = MemberCredentials::new(operator.authorities()[0], SharedClock::system());
     assert!(matches!(handshake(&stranger, NODE, true), Ok(None)));
-    assert!(matches!(handshake(&stranger, NODE, false), Err(Rejection::ByServer)));
+    assert!(matches!(handshake(&stranger, NODE, false), Err(HandshakeRejection::ByServer)));
 }
 
 /// The bytes that the receiver gets, or `None` if its body fails.

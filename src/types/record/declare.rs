@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! record! {
-//!     /// What it is.
+//!     /// A lock on a file.
 //!     pub struct Lock as "lock" {
 //!         pub owner: UserId = 1,
 //!         pub kind: LockKind = choice,              one field of several, by the tags of `LockKind`
@@ -47,8 +47,8 @@ macro_rules! single {
         $vis struct $name($fvis $type);
 
         $crate::record::declare::message! { $name as $what, self, out, fields:
-            { $crate::record::Field::write(&self.0, 1, out) }
-            { $crate::record::Field::read(1, fields).map(Self) }
+            { $crate::record::RecordField::write(&self.0, 1, out) }
+            { $crate::record::RecordField::read(1, fields).map(Self) }
         }
     };
 }
@@ -57,60 +57,60 @@ macro_rules! single {
 #[macro_export]
 macro_rules! field {
     (@write $value:expr, $out:ident, choice) => {
-        $crate::record::Choice::write_choice(&$value, $out)
+        $crate::record::RecordEnum::write_choice(&$value, $out)
     };
     (@write $value:expr, $out:ident, $tag:literal) => {
-        $crate::record::Field::write(&$value, $tag, $out)
+        $crate::record::RecordField::write(&$value, $tag, $out)
     };
     (@write $value:expr, $out:ident, $tag:literal, $since:expr) => {
-        if !$crate::record::Field::is_absent(&$value) {
+        if !$crate::record::RecordField::is_absent(&$value) {
             $out.needs($since);
-            $crate::record::Field::write(&$value, $tag, $out);
+            $crate::record::RecordField::write(&$value, $tag, $out);
         }
     };
     (@read $fields:ident, choice) => {
-        $crate::record::Choice::read_choice($fields)
+        $crate::record::RecordEnum::read_choice($fields)
     };
     (@read $fields:ident, $tag:literal) => {
-        $crate::record::Field::read($tag, $fields)
+        $crate::record::RecordField::read($tag, $fields)
     };
     (@read $fields:ident, $tag:literal, $since:expr) => {{
         if $fields.peek() == Some($tag) {
             $fields.needs($since);
         }
-        $crate::record::Field::read($tag, $fields)
+        $crate::record::RecordField::read($tag, $fields)
     }};
     (@tag $type:ty, choice) => {
-        <$type as $crate::record::Choice>::FIRST
+        <$type as $crate::record::RecordEnum>::FIRST
     };
     (@tag $type:ty, $tag:literal) => {
         $tag
     };
 }
 
-/// Implements `Message` from an encoder and a decoder, and `Value` so that the message can be nested.
+/// Implements `RecordMessage` from an encoder and a decoder, and `RecordValue` so that the message can be nested.
 #[macro_export]
 macro_rules! message {
     ($name:ty as $what:expr, $this:ident, $out:ident, $fields:ident: $write:block $read:block) => {
-        impl $crate::record::Message for $name {
+        impl $crate::record::RecordMessage for $name {
             const NAME: &'static str = $what;
 
             #[allow(unused_variables, unused_doc_comments)]
-            fn write_fields(&$this, $out: &mut $crate::record::Writer) $write
+            fn write_fields(&$this, $out: &mut $crate::record::RecordWriter) $write
 
             #[allow(unused_variables, unused_doc_comments)]
-            fn read_fields($fields: &mut $crate::record::Fields<'_>) -> Result<Self, $crate::Fault> $read
+            fn read_fields($fields: &mut $crate::record::FieldReader<'_>) -> Result<Self, $crate::Fault> $read
         }
 
-        impl $crate::record::Value for $name {
-            const WIRE: $crate::record::Wire = $crate::record::Wire::Bytes;
+        impl $crate::record::RecordValue for $name {
+            const WIRE: $crate::record::WireType = $crate::record::WireType::Bytes;
 
-            fn put(&self, out: &mut $crate::record::Writer) {
-                out.nested(|out| $crate::record::Message::write_fields(self, out));
+            fn put(&self, out: &mut $crate::record::RecordWriter) {
+                out.nested(|out| $crate::record::RecordMessage::write_fields(self, out));
             }
 
-            fn take(payload: $crate::record::Payload<'_>) -> Result<Self, $crate::Fault> {
-                payload.message($what, $crate::record::Message::read_fields)
+            fn take(payload: $crate::record::FieldPayload<'_>) -> Result<Self, $crate::Fault> {
+                payload.message($what, $crate::record::RecordMessage::read_fields)
             }
         }
     };
@@ -131,10 +131,10 @@ macro_rules! choice {
             $($(#[$vmeta])* $variant $(($inner))? $({ $($field: $type),* })?,)*
         }
 
-        impl $crate::record::Choice for $name {
+        impl $crate::record::RecordEnum for $name {
             const FIRST: u32 = $crate::record::declare::least(&[$($tag),*]);
 
-            fn write_choice(&self, out: &mut $crate::record::Writer) {
+            fn write_choice(&self, out: &mut $crate::record::RecordWriter) {
                 match self {
                     $(Self::$variant
                         $(($crate::record::declare::variant!(@bind value, $inner)))?
@@ -145,7 +145,7 @@ macro_rules! choice {
                 }
             }
 
-            fn read_choice(fields: &mut $crate::record::Fields<'_>) -> Result<Self, $crate::Fault> {
+            fn read_choice(fields: &mut $crate::record::FieldReader<'_>) -> Result<Self, $crate::Fault> {
                 match fields.peek() {
                     $(Some($tag) => $crate::record::declare::variant!(
                         @read fields, $what, $tag, $variant, [$($inner)?] [$({ $($field = $ftag),* })?]
@@ -157,8 +157,8 @@ macro_rules! choice {
         }
 
         $crate::record::declare::message! { $name as $what, self, out, fields:
-            { $crate::record::Choice::write_choice(self, out) }
-            { $crate::record::Choice::read_choice(fields) }
+            { $crate::record::RecordEnum::write_choice(self, out) }
+            { $crate::record::RecordEnum::read_choice(fields) }
         }
     };
 }
@@ -168,15 +168,15 @@ macro_rules! choice {
 macro_rules! variant {
     (@bind $value:ident, $inner:ty) => { $value };
     (@write $out:ident, $tag:literal, [] []) => {{
-        $out.key($tag, $crate::record::Wire::Bytes);
+        $out.key($tag, $crate::record::WireType::Bytes);
         $out.bytes(&[]);
     }};
     (@write $out:ident, $tag:literal, [$value:ident, $inner:ty] []) => {
         $crate::record::write_present::<$inner>($value, $tag, $out)
     };
     (@write $out:ident, $tag:literal, [] [{ $($field:ident = $ftag:literal),* }]) => {{
-        $out.key($tag, $crate::record::Wire::Bytes);
-        $out.nested(|out| { $($crate::record::Field::write($field, $ftag, out);)* });
+        $out.key($tag, $crate::record::WireType::Bytes);
+        $out.nested(|out| { $($crate::record::RecordField::write($field, $ftag, out);)* });
     }};
     (@read $fields:ident, $what:literal, $tag:literal, $variant:ident, [] []) => {
         match $fields.take($tag)? {
@@ -186,14 +186,14 @@ macro_rules! variant {
     };
     (@read $fields:ident, $what:literal, $tag:literal, $variant:ident, [$inner:ty] []) => {
         match $fields.take($tag)? {
-            Some(payload) => Ok(Self::$variant(<$inner as $crate::record::Value>::take(payload)?)),
+            Some(payload) => Ok(Self::$variant(<$inner as $crate::record::RecordValue>::take(payload)?)),
             None => Err($fields.missing($tag)),
         }
     };
     (@read $fields:ident, $what:literal, $tag:literal, $variant:ident, [] [{ $($field:ident = $ftag:literal),* }]) => {
         match $fields.take($tag)? {
             Some(payload) => payload.message($what, |fields| {
-                Ok(Self::$variant { $($field: $crate::record::Field::read($ftag, fields)?),* })
+                Ok(Self::$variant { $($field: $crate::record::RecordField::read($ftag, fields)?),* })
             }),
             None => Err($fields.missing($tag)),
         }
@@ -211,14 +211,14 @@ macro_rules! numbered {
             $($(#[$vmeta])* $variant,)*
         }
 
-        impl $crate::record::Value for $name {
-            const WIRE: $crate::record::Wire = $crate::record::Wire::Varint;
+        impl $crate::record::RecordValue for $name {
+            const WIRE: $crate::record::WireType = $crate::record::WireType::Varint;
 
-            fn put(&self, out: &mut $crate::record::Writer) {
+            fn put(&self, out: &mut $crate::record::RecordWriter) {
                 out.varint(match self { $(Self::$variant => $number,)* });
             }
 
-            fn take(payload: $crate::record::Payload<'_>) -> Result<Self, $crate::Fault> {
+            fn take(payload: $crate::record::FieldPayload<'_>) -> Result<Self, $crate::Fault> {
                 match payload.number()? {
                     $($number => Ok(Self::$variant),)*
                     _ => Err($crate::record::bad($what)),
@@ -232,23 +232,23 @@ macro_rules! numbered {
 #[macro_export]
 macro_rules! transparent {
     ($name:ty, $inner:ty) => {
-        impl $crate::record::Value for $name {
-            const WIRE: $crate::record::Wire = <$inner as $crate::record::Value>::WIRE;
+        impl $crate::record::RecordValue for $name {
+            const WIRE: $crate::record::WireType = <$inner as $crate::record::RecordValue>::WIRE;
 
-            fn put(&self, out: &mut $crate::record::Writer) {
-                $crate::record::Value::put(&self.0, out);
+            fn put(&self, out: &mut $crate::record::RecordWriter) {
+                $crate::record::RecordValue::put(&self.0, out);
             }
 
-            fn take(payload: $crate::record::Payload<'_>) -> Result<Self, $crate::Fault> {
-                <$inner as $crate::record::Value>::take(payload).map(Self)
+            fn take(payload: $crate::record::FieldPayload<'_>) -> Result<Self, $crate::Fault> {
+                <$inner as $crate::record::RecordValue>::take(payload).map(Self)
             }
 
             fn implied() -> Option<Self> {
-                <$inner as $crate::record::Value>::implied().map(Self)
+                <$inner as $crate::record::RecordValue>::implied().map(Self)
             }
 
             fn is_implied(&self) -> bool {
-                $crate::record::Value::is_implied(&self.0)
+                $crate::record::RecordValue::is_implied(&self.0)
             }
         }
     };
@@ -258,22 +258,22 @@ pub use {choice, field, message, numbered, record, single, transparent, variant}
 
 /// Fails the build unless the tags ascend, because the decoder rejects fields in any other order.
 pub const fn ascending(tags: &[u32]) {
-    let mut place = 1;
-    while place < tags.len() {
-        assert!(tags[place - 1] < tags[place], "the tags of a record must be unique and in ascending order");
-        place += 1;
+    let mut index = 1;
+    while index < tags.len() {
+        assert!(tags[index - 1] < tags[index], "the tags of a record must be unique and in ascending order");
+        index += 1;
     }
 }
 
 /// Returns the lowest tag.
 pub const fn least(tags: &[u32]) -> u32 {
     let mut least = tags[0];
-    let mut place = 1;
-    while place < tags.len() {
-        if tags[place] < least {
-            least = tags[place];
+    let mut index = 1;
+    while index < tags.len() {
+        if tags[index] < least {
+            least = tags[index];
         }
-        place += 1;
+        index += 1;
     }
     least
 }

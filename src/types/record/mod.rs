@@ -16,56 +16,56 @@ pub mod wire;
 use std::cell::Cell;
 
 pub use schema::Schema;
-pub use value::{Field, Value, write_present};
-pub use wire::{Fields, Payload, Wire, Writer};
+pub use value::{RecordField, RecordValue, write_present};
+pub use wire::{FieldPayload, FieldReader, RecordWriter, WireType};
 
 use crate::Fault;
 
 /// The version of the envelope that this program writes, and the only one that it reads.
 pub const ENVELOPE: u8 = 1;
 /// Most records are smaller, and so are encoded without reallocation.
-const USUAL_BYTES: usize = 256;
+const INITIAL_CAPACITY: usize = 256;
 
 pub fn bad(what: &str) -> Fault {
     Fault(format!("a record has an invalid {what}: it was written by a newer release, or is damaged"))
 }
 
 /// A type that consists of tagged fields. Declared by `record!` or `choice!`.
-pub trait Message: Sized {
+pub trait RecordMessage: Sized {
     /// The type's name in error messages.
     const NAME: &'static str;
 
-    fn write_fields(&self, out: &mut Writer);
+    fn write_fields(&self, out: &mut RecordWriter);
 
     /// # Errors
     /// When a field is missing, unknown or out of bounds.
-    fn read_fields(fields: &mut Fields<'_>) -> Result<Self, Fault>;
+    fn read_fields(fields: &mut FieldReader<'_>) -> Result<Self, Fault>;
 }
 
 /// A type encoded as exactly one of several fields, like a protobuf `oneof`. Declared by `choice!`, and by the list of
 /// all commands.
-pub trait Choice: Sized {
+pub trait RecordEnum: Sized {
     /// The lowest tag of any variant.
     const FIRST: u32;
 
-    fn write_choice(&self, out: &mut Writer);
+    fn write_choice(&self, out: &mut RecordWriter);
 
     /// # Errors
     /// If the next field is not one of the variants.
-    fn read_choice(fields: &mut Fields<'_>) -> Result<Self, Fault>;
+    fn read_choice(fields: &mut FieldReader<'_>) -> Result<Self, Fault>;
 }
 
 /// A message with its envelope, as it is stored.
-pub trait Record: Message {
+pub trait Record: RecordMessage {
     /// Returns a buffer that starts with the envelope version.
     fn envelope() -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(USUAL_BYTES);
+        let mut bytes = Vec::with_capacity(INITIAL_CAPACITY);
         bytes.push(ENVELOPE);
         bytes
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let mut out = Writer::new(Self::envelope());
+        let mut out = RecordWriter::new(Self::envelope());
         self.write_fields(&mut out);
         out.finish().0
     }
@@ -93,29 +93,29 @@ pub trait Record: Message {
     }
 }
 
-impl<M: Message> Record for M {}
+impl<M: RecordMessage> Record for M {}
 
 /// Decodes a message, and returns it with the schema that it requires.
-pub fn read<M: Message>(bytes: &[u8]) -> Result<(M, Schema), Fault> {
+pub fn read<M: RecordMessage>(bytes: &[u8]) -> Result<(M, Schema), Fault> {
     let needs = Cell::new(Schema::FIRST);
-    let mut fields = Fields::new(bytes, M::NAME, &needs)?;
+    let mut fields = FieldReader::new(bytes, M::NAME, &needs)?;
     let value = M::read_fields(&mut fields)?;
     fields.finish()?;
     Ok((value, needs.get()))
 }
 
 /// A command result is either a rejection, in field 1, or an outcome.
-impl<O: Choice, R: Value> Message for Result<O, R> {
+impl<O: RecordEnum, R: RecordValue> RecordMessage for Result<O, R> {
     const NAME: &'static str = "answer";
 
-    fn write_fields(&self, out: &mut Writer) {
+    fn write_fields(&self, out: &mut RecordWriter) {
         match self {
             Err(rejection) => write_present(rejection, 1, out),
             Ok(outcome) => outcome.write_choice(out),
         }
     }
 
-    fn read_fields(fields: &mut Fields<'_>) -> Result<Self, Fault> {
+    fn read_fields(fields: &mut FieldReader<'_>) -> Result<Self, Fault> {
         match fields.take(1)? {
             Some(payload) => Ok(Err(R::take(payload)?)),
             None => O::read_choice(fields).map(Ok),
@@ -123,14 +123,14 @@ impl<O: Choice, R: Value> Message for Result<O, R> {
     }
 }
 
-impl<O: Choice, R: Value> Value for Result<O, R> {
-    const WIRE: Wire = Wire::Bytes;
+impl<O: RecordEnum, R: RecordValue> RecordValue for Result<O, R> {
+    const WIRE: WireType = WireType::Bytes;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.nested(|out| self.write_fields(out));
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         payload.message(Self::NAME, Self::read_fields)
     }
 }

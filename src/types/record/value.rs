@@ -1,19 +1,19 @@
 //! The field encodings of basic types. Types declared by the macros of `declare` need nothing here.
 
 use super::bad;
-use super::wire::{Fields, Payload, Wire, Writer};
+use super::wire::{FieldPayload, FieldReader, RecordWriter, WireType};
 use crate::Fault;
 
 /// A value that is encoded in one field.
-pub trait Value: Sized {
-    const WIRE: Wire;
+pub trait RecordValue: Sized {
+    const WIRE: WireType;
 
     /// Encodes the value, without the field's key.
-    fn put(&self, out: &mut Writer);
+    fn put(&self, out: &mut RecordWriter);
 
     /// # Errors
     /// If the payload is not a valid value of this type.
-    fn take(payload: Payload<'_>) -> Result<Self, Fault>;
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault>;
 
     /// The default for an absent field; `None` if the field is required.
     fn implied() -> Option<Self> {
@@ -27,25 +27,25 @@ pub trait Value: Sized {
 }
 
 /// A declared field: a plain, optional or repeated value.
-pub trait Field: Sized {
-    fn write(&self, tag: u32, out: &mut Writer);
+pub trait RecordField: Sized {
+    fn write(&self, tag: u32, out: &mut RecordWriter);
 
     /// # Errors
     /// If a required field is absent, or its value is invalid.
-    fn read(tag: u32, fields: &mut Fields<'_>) -> Result<Self, Fault>;
+    fn read(tag: u32, fields: &mut FieldReader<'_>) -> Result<Self, Fault>;
 
     /// Whether the field is omitted from the encoding.
     fn is_absent(&self) -> bool;
 }
 
-impl<V: Value> Field for V {
-    fn write(&self, tag: u32, out: &mut Writer) {
+impl<V: RecordValue> RecordField for V {
+    fn write(&self, tag: u32, out: &mut RecordWriter) {
         if !self.is_absent() {
             write_present(self, tag, out);
         }
     }
 
-    fn read(tag: u32, fields: &mut Fields<'_>) -> Result<Self, Fault> {
+    fn read(tag: u32, fields: &mut FieldReader<'_>) -> Result<Self, Fault> {
         match fields.take(tag)? {
             Some(payload) => {
                 let value = V::take(payload)?;
@@ -60,14 +60,14 @@ impl<V: Value> Field for V {
     }
 }
 
-impl<V: Value> Field for Option<V> {
-    fn write(&self, tag: u32, out: &mut Writer) {
+impl<V: RecordValue> RecordField for Option<V> {
+    fn write(&self, tag: u32, out: &mut RecordWriter) {
         if let Some(value) = self {
             write_present(value, tag, out);
         }
     }
 
-    fn read(tag: u32, fields: &mut Fields<'_>) -> Result<Self, Fault> {
+    fn read(tag: u32, fields: &mut FieldReader<'_>) -> Result<Self, Fault> {
         fields.take(tag)?.map(V::take).transpose()
     }
 
@@ -76,23 +76,23 @@ impl<V: Value> Field for Option<V> {
     }
 }
 
-impl<V: Value> Field for Vec<V> {
+impl<V: RecordValue> RecordField for Vec<V> {
     /// Numbers are packed into one field; other values get one field each.
-    fn write(&self, tag: u32, out: &mut Writer) {
+    fn write(&self, tag: u32, out: &mut RecordWriter) {
         match V::WIRE {
-            Wire::Varint if self.is_empty() => {}
-            Wire::Varint => {
-                out.key(tag, Wire::Bytes);
+            WireType::Varint if self.is_empty() => {}
+            WireType::Varint => {
+                out.key(tag, WireType::Bytes);
                 out.nested(|out| self.iter().for_each(|value| value.put(out)));
             }
-            Wire::Bytes => self.iter().for_each(|value| write_present(value, tag, out)),
+            WireType::Bytes => self.iter().for_each(|value| write_present(value, tag, out)),
         }
     }
 
-    fn read(tag: u32, fields: &mut Fields<'_>) -> Result<Self, Fault> {
+    fn read(tag: u32, fields: &mut FieldReader<'_>) -> Result<Self, Fault> {
         let mut values = Self::new();
         match V::WIRE {
-            Wire::Varint => {
+            WireType::Varint => {
                 if let Some(payload) = fields.take(tag)? {
                     values = payload.packed()?.into_iter().map(V::take).collect::<Result<_, _>>()?;
                     if values.is_empty() {
@@ -100,7 +100,7 @@ impl<V: Value> Field for Vec<V> {
                     }
                 }
             }
-            Wire::Bytes => {
+            WireType::Bytes => {
                 while let Some(payload) = fields.take(tag)? {
                     values.push(V::take(payload)?);
                 }
@@ -115,19 +115,19 @@ impl<V: Value> Field for Vec<V> {
 }
 
 /// Writes a field even if it holds the default value.
-pub fn write_present<V: Value>(value: &V, tag: u32, out: &mut Writer) {
+pub fn write_present<V: RecordValue>(value: &V, tag: u32, out: &mut RecordWriter) {
     out.key(tag, V::WIRE);
     value.put(out);
 }
 
-impl Value for u64 {
-    const WIRE: Wire = Wire::Varint;
+impl RecordValue for u64 {
+    const WIRE: WireType = WireType::Varint;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.varint(*self);
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         payload.number()
     }
 
@@ -140,14 +140,14 @@ impl Value for u64 {
     }
 }
 
-impl Value for u32 {
-    const WIRE: Wire = Wire::Varint;
+impl RecordValue for u32 {
+    const WIRE: WireType = WireType::Varint;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.varint(u64::from(*self));
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         payload.number()?.try_into().map_err(|_| bad("number"))
     }
 
@@ -160,14 +160,14 @@ impl Value for u32 {
     }
 }
 
-impl Value for bool {
-    const WIRE: Wire = Wire::Varint;
+impl RecordValue for bool {
+    const WIRE: WireType = WireType::Varint;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.varint(u64::from(*self));
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         match payload.number()? {
             0 => Ok(false),
             1 => Ok(true),
@@ -184,14 +184,14 @@ impl Value for bool {
     }
 }
 
-impl Value for String {
-    const WIRE: Wire = Wire::Bytes;
+impl RecordValue for String {
+    const WIRE: WireType = WireType::Bytes;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.bytes(self.as_bytes());
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         Self::from_utf8(payload.bytes()?.to_vec()).map_err(|_| bad("text"))
     }
 
@@ -204,14 +204,14 @@ impl Value for String {
     }
 }
 
-impl Value for Vec<u8> {
-    const WIRE: Wire = Wire::Bytes;
+impl RecordValue for Vec<u8> {
+    const WIRE: WireType = WireType::Bytes;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         out.bytes(self);
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         Ok(payload.bytes()?.to_vec())
     }
 
@@ -224,14 +224,14 @@ impl Value for Vec<u8> {
     }
 }
 
-impl<V: Value> Value for Box<V> {
-    const WIRE: Wire = V::WIRE;
+impl<V: RecordValue> RecordValue for Box<V> {
+    const WIRE: WireType = V::WIRE;
 
-    fn put(&self, out: &mut Writer) {
+    fn put(&self, out: &mut RecordWriter) {
         V::put(self, out);
     }
 
-    fn take(payload: Payload<'_>) -> Result<Self, Fault> {
+    fn take(payload: FieldPayload<'_>) -> Result<Self, Fault> {
         V::take(payload).map(Self::new)
     }
 

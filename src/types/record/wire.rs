@@ -14,7 +14,7 @@ use crate::Fault;
 
 /// A protobuf wire type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wire {
+pub enum WireType {
     Varint = 0,
     /// A length-delimited value.
     Bytes = 2,
@@ -22,12 +22,12 @@ pub enum Wire {
 
 /// Encodes a message, and tracks the schema that it requires.
 #[derive(Debug)]
-pub struct Writer {
+pub struct RecordWriter {
     bytes: Vec<u8>,
     needs: Schema,
 }
 
-impl Writer {
+impl RecordWriter {
     /// Creates a writer that appends to `bytes`.
     pub fn new(bytes: Vec<u8>) -> Self {
         Self { bytes, needs: Schema::FIRST }
@@ -46,7 +46,7 @@ impl Writer {
         push_varint(&mut self.bytes, value);
     }
 
-    pub fn key(&mut self, tag: u32, wire: Wire) {
+    pub fn key(&mut self, tag: u32, wire: WireType) {
         self.varint(u64::from(tag) << 3 | wire as u64);
     }
 
@@ -109,33 +109,33 @@ pub fn push_varint(bytes: &mut Vec<u8>, value: u64) {
 
 /// The undecoded value of a field.
 #[derive(Clone, Copy, Debug)]
-pub struct Payload<'a> {
-    kind: Kind<'a>,
+pub struct FieldPayload<'a> {
+    kind: WirePayloadKind<'a>,
     needs: &'a Cell<Schema>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Kind<'a> {
+enum WirePayloadKind<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
-impl<'a> Payload<'a> {
+impl<'a> FieldPayload<'a> {
     pub fn needs(&self, schema: Schema) {
         self.needs.set(self.needs.get().max(schema));
     }
 
     pub fn number(&self) -> Result<u64, Fault> {
         match self.kind {
-            Kind::Number(number) => Ok(number),
-            Kind::Bytes(_) => Err(bad("number")),
+            WirePayloadKind::Number(number) => Ok(number),
+            WirePayloadKind::Bytes(_) => Err(bad("number")),
         }
     }
 
     pub fn bytes(&self) -> Result<&'a [u8], Fault> {
         match self.kind {
-            Kind::Bytes(bytes) => Ok(bytes),
-            Kind::Number(_) => Err(bad("bytes")),
+            WirePayloadKind::Bytes(bytes) => Ok(bytes),
+            WirePayloadKind::Number(_) => Err(bad("bytes")),
         }
     }
 
@@ -143,20 +143,20 @@ impl<'a> Payload<'a> {
     pub fn message<T>(
         &self,
         name: &'static str,
-        read: impl FnOnce(&mut Fields<'a>) -> Result<T, Fault>,
+        read: impl FnOnce(&mut FieldReader<'a>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let mut fields = Fields::new(self.bytes()?, name, self.needs)?;
+        let mut fields = FieldReader::new(self.bytes()?, name, self.needs)?;
         let value = read(&mut fields)?;
         fields.finish()?;
         Ok(value)
     }
 
     /// Decodes the payload as packed varints.
-    pub fn packed(&self) -> Result<Vec<Payload<'a>>, Fault> {
+    pub fn packed(&self) -> Result<Vec<FieldPayload<'a>>, Fault> {
         let mut bytes = self.bytes()?;
         let mut numbers = Vec::new();
         while !bytes.is_empty() {
-            numbers.push(Payload { kind: Kind::Number(take_varint(&mut bytes)?), needs: self.needs });
+            numbers.push(FieldPayload { kind: WirePayloadKind::Number(take_varint(&mut bytes)?), needs: self.needs });
         }
         Ok(numbers)
     }
@@ -164,14 +164,14 @@ impl<'a> Payload<'a> {
 
 /// The fields of a message that is being read, in the order of their tags.
 #[derive(Debug)]
-pub struct Fields<'a> {
+pub struct FieldReader<'a> {
     rest: &'a [u8],
-    next: Option<(u32, Payload<'a>)>,
+    next: Option<(u32, FieldPayload<'a>)>,
     name: &'static str,
     needs: &'a Cell<Schema>,
 }
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     /// `needs` is raised to the highest schema that any decoded command or field requires.
     pub fn new(bytes: &'a [u8], name: &'static str, needs: &'a Cell<Schema>) -> Result<Self, Fault> {
         let mut fields = Self { rest: bytes, next: None, name, needs };
@@ -190,7 +190,7 @@ impl<'a> Fields<'a> {
 
     /// Consumes the next field if it has this tag. Callers request tags in ascending order, so a lower tag is an
     /// unknown field.
-    pub fn take(&mut self, tag: u32) -> Result<Option<Payload<'a>>, Fault> {
+    pub fn take(&mut self, tag: u32) -> Result<Option<FieldPayload<'a>>, Fault> {
         match self.next {
             Some((next, payload)) if next == tag => {
                 self.advance()?;
@@ -226,17 +226,17 @@ impl<'a> Fields<'a> {
         let key = take_varint(&mut self.rest)?;
         let tag = u32::try_from(key >> 3).map_err(|_| bad("tag"))?;
         let kind = match key & 7 {
-            0 => Kind::Number(take_varint(&mut self.rest)?),
+            0 => WirePayloadKind::Number(take_varint(&mut self.rest)?),
             2 => {
                 let length = take_varint(&mut self.rest)?;
                 let length = usize::try_from(length).map_err(|_| bad("length"))?;
                 let (bytes, rest) = self.rest.split_at_checked(length).ok_or_else(|| bad("length"))?;
                 self.rest = rest;
-                Kind::Bytes(bytes)
+                WirePayloadKind::Bytes(bytes)
             }
             _ => return Err(self.unknown(tag)),
         };
-        self.next = Some((tag, Payload { kind, needs: self.needs }));
+        self.next = Some((tag, FieldPayload { kind, needs: self.needs }));
         Ok(())
     }
 }

@@ -164,9 +164,9 @@ async fn a_partial_download_never_spoils_the_file() {
 }
 
 /// Unmounts the disk at `stick` when dropped.
-struct Mounted<'a>(&'a Shell);
+struct UnmountGuard<'a>(&'a Shell);
 
-impl Drop for Mounted<'_> {
+impl Drop for UnmountGuard<'_> {
     fn drop(&mut self) {
         self.0.try_run("umount stick || true; losetup --detach \"$(cat loop)\"");
     }
@@ -175,7 +175,7 @@ impl Drop for Mounted<'_> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_ignores_case_loses_no_files() {
     let shell = Shell::new().await;
-    let _mounted = Mounted(&shell);
+    let _mounted = UnmountGuard(&shell);
     let (code, output) = shell.try_run(
         "mkdir stick; truncate -s 8M image; mkfs.exfat image; losetup --find --show image >loop
          mount.exfat-fuse \"$(cat loop)\" stick",

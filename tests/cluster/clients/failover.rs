@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use ringmaster_harness::scripted::{Node, made};
+use ringmaster_harness::scripted::{ScriptedNode, mkdir_response};
 use ringmaster_harness::{Cluster, PASSWORD, Setup, until};
 use ringmaster_testkit::skip::skip;
 
@@ -53,7 +53,7 @@ async fn a_login_works_at_every_member_and_outlives_its_node() {
     // This login was last used before the other two nodes joined.
     outdated.edit_login(|login| login["cluster"]["members"].as_array_mut().expect("members").truncate(1));
 
-    let host = Node::start(|_, _| made()).await;
+    let host = ScriptedNode::start(|_, _| mkdir_response()).await;
     let error = current.run(host.url.as_str(), &["ls"]).await.expect_err("not a member");
     assert!(error.contains("not logged in") && host.tokens_seen() == 0, "{error}");
 

@@ -35,7 +35,7 @@ fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
 /// Creates a file and returns its ETag.
 async fn write(cluster: &Cluster, path: &str, bytes: &[u8]) -> String {
     let path: String = url::form_urlencoded::byte_serialize(path.as_bytes()).collect();
-    let (status, stat) = cluster.insist_put(&cluster.admin, 0, &format!("/write?path={path}"), bytes).await;
+    let (status, stat) = cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path={path}"), bytes).await;
     assert_eq!(status, 201, "{stat}");
     format!("\"{}-1\"", stat["file_id"])
 }

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::s3::{Key, must};
+use crate::s3::{AccessKey, run_ok};
 use ringmaster_harness::Cluster;
 use ringmaster_testkit::packages::from_pypi;
 use ringmaster_testkit::skip::skip;
@@ -13,7 +13,7 @@ use ringmaster_testkit::skip::skip;
 async fn client(program: &str, script: &str) -> (Cluster, Command) {
     let cluster = Cluster::start(1, 2).await;
     let user = cluster.user("ada").await;
-    let mut command = Key::make(&cluster, &user).await.client(&cluster, program, script);
+    let mut command = AccessKey::create(&cluster, &user).await.client(&cluster, program, script);
     // A second key, for the steps that change bucket settings.
     let request = json!({"name": "settings", "permission": "write", "manage": true});
     let (status, key) = cluster.post(&user, 0, "/keys", &request).await;
@@ -28,19 +28,19 @@ async fn client(program: &str, script: &str) -> (Cluster, Command) {
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_folders_copies_and_uploads_behave_as_in_s3() {
     let (_cluster, command) = client("/usr/bin/python3", "objects.py").await;
-    must(command).await;
+    run_ok(command).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_aws_cli_and_rclone_remove_folders_and_unfinished_uploads() {
     let (_cluster, command) = client("/bin/bash", "cleanup.sh").await;
-    must(command).await;
+    run_ok(command).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn s3cmd_works_with_its_defaults() {
     let (_cluster, command) = client("/bin/bash", "s3cmd.sh").await;
-    must(command).await;
+    run_ok(command).await;
 }
 
 /// Whether a shell command succeeds. If not, the test of `client` is reported as skipped.
@@ -57,7 +57,7 @@ fn is_available(client: &str, probe: &str) -> bool {
 async fn s3fs_renames_and_changes_large_files() {
     if is_available("s3fs", "command -v s3fs && test -w /dev/fuse && unshare --mount true") {
         let (_cluster, command) = client("/bin/bash", "s3fs.sh").await;
-        must(command).await;
+        run_ok(command).await;
     }
 }
 
@@ -66,7 +66,7 @@ async fn mc_uploads_and_moves_large_files() {
     // Midnight Commander has the same name.
     if is_available("mc", "MC_UPDATE=off mc --version | grep MinIO") {
         let (_cluster, command) = client("/bin/bash", "mc.sh").await;
-        must(command).await;
+        run_ok(command).await;
     }
 }
 
@@ -78,7 +78,7 @@ async fn minio_py_uploads_and_composes_large_objects() {
     };
     let (_cluster, mut command) = client("/usr/bin/python3", "minio_multipart.py").await;
     command.env("PYTHONPATH", packages);
-    must(command).await;
+    run_ok(command).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,5 +89,5 @@ async fn pyarrow_deletes_a_directory_with_its_folder_objects() {
     };
     let (_cluster, mut command) = client("/usr/bin/python3", "pyarrow_folders.py").await;
     command.env("PYTHONPATH", packages);
-    must(command).await;
+    run_ok(command).await;
 }

@@ -36,7 +36,7 @@ async fn account(cluster: &Cluster, user: &User) -> String {
 async fn add_groups(cluster: &Cluster, names: &[&str]) {
     for name in names {
         let (status, body) =
-            cluster.insist(&cluster.admin, 0, "/admin/groups", &serde_json::json!({"name": name})).await;
+            cluster.post_with_retry(&cluster.admin, 0, "/admin/groups", &serde_json::json!({"name": name})).await;
         assert_eq!(status, 204, "{body}");
     }
 }

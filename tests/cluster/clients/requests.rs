@@ -6,7 +6,7 @@ use rusty_s3::actions::{PutObject, S3Action as _};
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 use serde_json::json;
 
-use crate::s3::{Key, must};
+use crate::s3::{AccessKey, run_ok};
 use ringmaster_harness::{Cluster, Setup, until};
 use ringmaster_testkit::packages::from_pypi;
 use ringmaster_testkit::skip::skip;
@@ -18,10 +18,10 @@ async fn every_operation_of_the_service_model_works_or_is_refused() {
         Err(why) => return skip("the S3 service model", &format!("botocore could not be installed: {why}")),
     };
     let cluster = Cluster::start(1, 1).await;
-    let key = Key::make(&cluster, &cluster.admin).await;
+    let key = AccessKey::create(&cluster, &cluster.admin).await;
     let mut client = key.client(&cluster, "/usr/bin/python3", "s3_requests/operations.py");
     client.env("PYTHONPATH", botocore).env("PYTHONDONTWRITEBYTECODE", "1");
-    must(client).await;
+    run_ok(client).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -30,10 +30,11 @@ async fn headers_are_honoured_or_refused() {
     let admin = &cluster.admin;
     assert_eq!(cluster.post(admin, 0, "/mkdir", &json!({"path": "/My_Files"})).await.0, 201);
     let source = "/write?path=/My_Files/gr%C3%B6%C3%9Fe";
-    assert_eq!(cluster.insist_put(admin, 0, source, b"by the HTTP API").await.0, 201);
-    let mut client = Key::make(&cluster, admin).await.client(&cluster, "/usr/bin/python3", "s3_requests/headers.py");
+    assert_eq!(cluster.put_with_retry(admin, 0, source, b"by the HTTP API").await.0, 201);
+    let mut client =
+        AccessKey::create(&cluster, admin).await.client(&cluster, "/usr/bin/python3", "s3_requests/headers.py");
     client.env("PYTHONDONTWRITEBYTECODE", "1");
-    must(client).await;
+    run_ok(client).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,7 +44,7 @@ async fn put_object_below_min_copies_is_refused() {
     cluster.open().await;
     let admin = &cluster.admin.clone();
     assert_eq!(cluster.post(admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
-    let Key(access_key, secret_key) = Key::make(&cluster, admin).await;
+    let AccessKey(access_key, secret_key) = AccessKey::create(&cluster, admin).await;
     let credentials = Credentials::new(access_key, secret_key);
     let endpoint = cluster.s3_url(0).parse().expect("a URL");
     let bucket = Bucket::new(endpoint, UrlStyle::Path, "bucket", "us-east-1").expect("a bucket");

@@ -2,18 +2,18 @@
 
 use serde_json::Value;
 
-use super::{Container, Folders, committed, empty_cluster, strings, works, yaml};
+use super::{ContainerSpec, FolderMap, assert_cluster_works, empty_cluster, read_repo_file, strings, yaml};
 
 const FOLDER: &str = "cluster/compose";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_compose_file_describes_a_cluster_that_needs_no_hand() {
+async fn compose_cluster_starts_without_manual_steps() {
     let Some(documents) = yaml(&format!("{FOLDER}/compose.yaml")) else { return };
     let cluster = empty_cluster();
     let dir = cluster.dir.path();
     let (mut containers, mut secrets) = (Vec::new(), None);
     for (name, service) in documents[0]["services"].as_object().expect("services") {
-        let (mut folders, mut file) = (Folders::default(), None);
+        let (mut folders, mut file) = (FolderMap::default(), None);
         for volume in strings(&service["volumes"]) {
             let (from, to) = volume.trim_end_matches(":ro").split_once(':').expect("from:to");
             match from.strip_prefix("./") {
@@ -42,14 +42,14 @@ async fn the_compose_file_describes_a_cluster_that_needs_no_hand() {
             called.push((outside.to_owned(), inside.parse().expect("a port")));
         }
         let environment = service["environment"].as_object().expect("variables").iter();
-        containers.push(Container {
+        containers.push(ContainerSpec {
             name: name.clone(),
             verb,
-            configuration: committed(&format!("{FOLDER}/{file}")),
+            configuration: read_repo_file(&format!("{FOLDER}/{file}")),
             environment: environment
                 .map(|(key, value)| (key.clone(), value.as_str().expect("text").to_owned()))
                 .collect(),
-            called,
+            addresses: called,
             folders,
         });
     }
@@ -64,5 +64,5 @@ async fn the_compose_file_describes_a_cluster_that_needs_no_hand() {
     let first = std::fs::read(&made).expect("made");
     folders.run(&command);
     assert_eq!(std::fs::read(&made).expect("still there"), first, "the secret stays as it is");
-    works(cluster, &made, containers).await;
+    assert_cluster_works(cluster, &made, containers).await;
 }

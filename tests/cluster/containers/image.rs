@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use super::{committed, path};
+use super::{path, read_repo_file};
 use ringmaster_harness::{ServeProcess, until};
 
 /// Parses the JSON array on the first line that begins with `start`.
@@ -14,17 +14,18 @@ fn command(dockerfile: &str, start: &str) -> Vec<String> {
 /// Without CA certificates, no HTTPS identity provider is trusted.
 #[test]
 fn the_image_and_the_package_bring_ca_certificates() {
-    let dockerfile = committed("Dockerfile");
+    let dockerfile = read_repo_file("Dockerfile");
     let last_stage = dockerfile.rsplit("\nFROM ").next().expect("a stage");
     assert!(last_stage.lines().any(|line| line.contains("apt-get install") && line.contains(" ca-certificates")));
-    let manifest = committed("Cargo.toml");
+    let manifest = read_repo_file("Cargo.toml");
     assert!(manifest.lines().any(|line| line.starts_with("depends = ") && line.contains(" ca-certificates")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_container_without_a_word_is_a_drive_that_others_reach_and_its_health_is_seen() {
-    let dockerfile = committed("Dockerfile");
-    let rust = committed("Cargo.toml").lines().find_map(|line| line.strip_prefix("rust-version = ").map(str::to_owned));
+async fn default_command_serves_remote_clients_and_passes_the_health_check() {
+    let dockerfile = read_repo_file("Dockerfile");
+    let rust =
+        read_repo_file("Cargo.toml").lines().find_map(|line| line.strip_prefix("rust-version = ").map(str::to_owned));
     assert!(dockerfile.contains(&format!("FROM rust:{}-", rust.expect("a version").trim_matches('"'))));
 
     let (ports, home) = (ServeProcess::ports(), tempfile::tempdir().expect("a folder"));
@@ -51,6 +52,8 @@ async fn a_container_without_a_word_is_a_drive_that_others_reach_and_its_health_
     let http = ringmaster::trust::http().build().expect("a client");
     // An address other than 127.0.0.1 stands in for remote access.
     let url = format!("http://127.0.0.2:{first}/readyz");
-    until("the drive serves", async || http.get(&url).send().await.is_ok_and(|answer| answer.status().is_success()))
-        .await;
+    until("the drive serves", async || {
+        http.get(&url).send().await.is_ok_and(|response| response.status().is_success())
+    })
+    .await;
 }

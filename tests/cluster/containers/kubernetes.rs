@@ -8,7 +8,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{Container, Folders, committed, empty_cluster, strings, works, yaml};
+use super::{ContainerSpec, FolderMap, assert_cluster_works, empty_cluster, read_repo_file, strings, yaml};
 use ringmaster_harness::METRICS_TOKEN;
 use ringmaster_testkit::packages::from_pypi;
 use ringmaster_testkit::skip::skip;
@@ -38,7 +38,7 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 #[test]
-fn what_a_manifest_refers_to_is_there() {
+fn manifest_references_resolve() {
     let Some((kustomization, resources)) = manifests() else { return };
     let configurations = names(&kustomization["configMapGenerator"]);
     let sets = of_kind(&resources, "StatefulSet");
@@ -80,7 +80,7 @@ fn what_a_manifest_refers_to_is_there() {
 }
 
 #[test]
-fn the_manifests_fit_the_schemas_of_kubernetes() {
+fn manifests_match_the_kubernetes_schemas() {
     let home = match from_pypi("clients") {
         Ok(home) => home,
         Err(why) => {
@@ -100,16 +100,16 @@ for name in sys.argv[1:]:
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
         .expect("python3 runs");
-    super::succeeded(&checked);
+    super::assert_success(&checked);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_pods_are_a_cluster() {
+async fn pods_form_a_working_cluster() {
     let Some((kustomization, resources)) = manifests() else { return };
     let cluster = empty_cluster();
     let given = cluster.dir.path().join("given");
     fs::create_dir(&given).expect("made");
-    let page = committed("docs/operate/install.md");
+    let page = read_repo_file("docs/operate/install.md");
     for (name, text) in [("cluster.secret", &*"5a".repeat(32)), ("metrics.token", METRICS_TOKEN)] {
         assert!(page.contains(&format!("--from-literal={name}=")), "docs/operate/install.md makes no {name}");
         fs::write(given.join(name), text).expect("written");
@@ -123,15 +123,15 @@ async fn the_pods_are_a_cluster() {
             containers.push(pod(cluster.dir.path(), &kustomization, set, at));
         }
     }
-    works(cluster, &given.join("cluster.secret"), containers).await;
+    assert_cluster_works(cluster, &given.join("cluster.secret"), containers).await;
 }
 
 /// The container that Kubernetes would create for pod `at` of a StatefulSet.
-fn pod(dir: &Path, kustomization: &Value, set: &Value, at: u64) -> Container {
+fn pod(dir: &Path, kustomization: &Value, set: &Value, at: u64) -> ContainerSpec {
     let (template, service) = (&set["spec"]["template"]["spec"], set["spec"]["serviceName"].as_str().expect("a name"));
     let name = format!("{}-{at}", set["metadata"]["name"].as_str().expect("a name"));
     let container = &template["containers"][0];
-    let mut folders = Folders::default();
+    let mut folders = FolderMap::default();
     folders.add("/run/given", dir.join("given"));
     folders.add("/run/ringmaster", dir.join(&name).join("secrets"));
     folders.add("/var/lib/ringmaster", dir.join(&name).join("data"));
@@ -151,17 +151,18 @@ fn pod(dir: &Path, kustomization: &Value, set: &Value, at: u64) -> Container {
         environment.push((variable["name"].as_str().expect("a name").to_owned(), value));
     }
     let configuration = list(&template["volumes"]).find_map(|volume| volume["configMap"]["name"].as_str());
-    let mut made = list(&kustomization["configMapGenerator"]).filter(|made| made["name"].as_str() == configuration);
-    let file = made.next().and_then(|made| made["files"][0].as_str()).expect("a configuration");
+    let mut generated =
+        list(&kustomization["configMapGenerator"]).filter(|generated| generated["name"].as_str() == configuration);
+    let file = generated.next().and_then(|generated| generated["files"][0].as_str()).expect("a configuration");
     let verb = if file.starts_with("directory") { "directory" } else { "fileserver" };
     let command = ["ringmaster", verb, "--config", &format!("/etc/ringmaster/{file}")];
     assert_eq!(strings(&container["command"]), command, "{name}");
     let ports = list(&container["ports"]).filter_map(|port| u16::try_from(port["containerPort"].as_u64()?).ok());
     // Only full names resolve here: a shorter one would be a public name for a client outside the namespace.
     let namespace = kustomization["namespace"].as_str().expect("a namespace");
-    Container {
-        called: ports.map(|port| (format!("{name}.{service}.{namespace}.svc.cluster.local:{port}"), port)).collect(),
-        configuration: committed(&format!("{FOLDER}/{file}")),
+    ContainerSpec {
+        addresses: ports.map(|port| (format!("{name}.{service}.{namespace}.svc.cluster.local:{port}"), port)).collect(),
+        configuration: read_repo_file(&format!("{FOLDER}/{file}")),
         name,
         verb,
         environment,

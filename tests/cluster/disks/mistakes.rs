@@ -5,8 +5,8 @@ use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::process::Command;
 
 use super::{
-    FILES, configure, identity, in_ring, is_empty, list, logged, path, prepare, read_files, readiness, reload, rename,
-    ring, with_disks, write_files,
+    FILES, configure, identity, in_ring, is_empty, path, prepare, read_files, readiness, reload, rename, ring,
+    set_disks, wait_for_log, with_disks, write_files,
 };
 use ringmaster_harness::{Cluster, files_below, until};
 use ringmaster_testkit::skip::skip;
@@ -29,13 +29,13 @@ async fn a_wrong_entry_is_explained_and_changes_nothing() {
         ("mine", "is not empty (it contains tmp)"),
     ] {
         let before = cluster.servers[0].log_text().len();
-        list(&cluster, &[entry, "a", "b"]);
+        set_disks(&cluster, &[entry, "a", "b"]);
         reload(&cluster);
         until(message, async || cluster.servers[0].log_text()[before..].contains(message)).await;
     }
     configure(&cluster, r#"data_dirs = ["empty", "a", "b"]"#);
     reload(&cluster);
-    logged(&cluster, "is on the same file system as").await;
+    wait_for_log(&cluster, "is on the same file system as").await;
 
     assert!(is_empty(&path(&cluster, "empty")) && !path(&cluster, "a/inner").exists());
     assert!(path(&cluster, "mine/tmp/precious").exists());
@@ -50,11 +50,11 @@ async fn neither_a_disk_nor_its_copy_is_opened_until_one_is_chosen() {
     assert!(
         Command::new("cp").arg("-a").args([path(&cluster, "a"), path(&cluster, "copy")]).status().unwrap().success()
     );
-    list(&cluster, &["copy", "a", "b"]);
+    set_disks(&cluster, &["copy", "a", "b"]);
     cluster.servers[0].start();
-    logged(&cluster, "/a has the identity of").await;
-    logged(&cluster, "/copy has the identity of").await;
-    list(&cluster, &["a", "b"]);
+    wait_for_log(&cluster, "/a has the identity of").await;
+    wait_for_log(&cluster, "/copy has the identity of").await;
+    set_disks(&cluster, &["a", "b"]);
     reload(&cluster);
     read_files(&cluster, FILES).await;
 }
@@ -79,7 +79,7 @@ async fn the_identity_follows_the_disk() {
     for (from, to) in [("a", "aside"), ("b", "a"), ("aside", "b"), ("c", "d")] {
         rename(&cluster, from, to);
     }
-    list(&cluster, &["d", "a", "b"]);
+    set_disks(&cluster, &["d", "a", "b"]);
     cluster.servers[0].start();
     read_files(&cluster, FILES).await;
     until("all disks are ready", async || readiness(&cluster).await == 200).await;
@@ -93,7 +93,7 @@ async fn an_unmounted_disk_is_awaited_and_never_initialised() {
     let (mount_point, server_id) = (path(&cluster, "a"), identity(&path(&cluster, "a"))["server_id"].clone());
     rename(&cluster, "a", "unmounted");
     fs::create_dir(&mount_point).unwrap();
-    logged(&cluster, "has been used before").await;
+    wait_for_log(&cluster, "has been used before").await;
     assert!(is_empty(&mount_point), "{:?}", files_below(&mount_point));
 
     // A new token may be meant for another disk, so it does not prove that this disk was replaced.
@@ -123,9 +123,9 @@ async fn a_disk_of_another_cluster_is_refused_and_can_go_back() {
     other.servers[0].kill();
     cluster.servers[0].kill();
     fs::remove_file(path(&cluster, "fileserver-1.token")).unwrap();
-    list(&cluster, &[path(&other, "b").to_str().unwrap(), "a"]);
+    set_disks(&cluster, &[path(&other, "b").to_str().unwrap(), "a"]);
     cluster.servers[0].start();
-    logged(&cluster, "but this is cluster").await;
+    wait_for_log(&cluster, "but this is cluster").await;
     read_files(&cluster, FILES).await;
     assert_eq!(ring(&cluster).await.len(), 1);
 
@@ -143,9 +143,9 @@ async fn a_foreign_disk_of_an_earlier_release_is_refused_before_it_is_migrated()
     before["format"] = 1.into();
     fs::write(foreign.join("server.json"), before.to_string()).unwrap();
     fs::remove_file(path(&cluster, "fileserver-1.token")).unwrap();
-    list(&cluster, &[foreign.to_str().unwrap(), "a"]);
+    set_disks(&cluster, &[foreign.to_str().unwrap(), "a"]);
     cluster.servers[0].start();
-    logged(&cluster, "but this is cluster").await;
+    wait_for_log(&cluster, "but this is cluster").await;
     read_files(&cluster, FILES).await;
     assert_eq!(identity(&foreign), before);
 }
@@ -156,6 +156,6 @@ async fn two_used_folders_on_one_file_system_serve_with_a_warning() {
     cluster.servers[0].kill();
     configure(&cluster, r#"data_dirs = ["a", "b"]"#);
     cluster.servers[0].start();
-    logged(&cluster, "counts twice: drain and remove one of them").await;
+    wait_for_log(&cluster, "counts twice: drain and remove one of them").await;
     read_files(&cluster, FILES).await;
 }

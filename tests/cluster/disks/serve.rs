@@ -19,7 +19,7 @@ fn start(home: &Path, folder: &str, options: &[&str]) -> ServeProcess {
     ServeProcess::start(&mut command(home, folder, options))
 }
 
-async fn joined(disk: &Path) {
+async fn wait_for_join(disk: &Path) {
     until("the disk has joined", async || disk.join("server.json").exists() && identity(disk)["server_id"].is_u64())
         .await;
 }
@@ -35,8 +35,8 @@ async fn disks_are_saved_added_and_reloaded() {
         assert!(super::is_empty(home));
     }
     let serving = start(home, "drive", &["--port", &port, "--disk", "a", "--disk", "b", SHARED]);
-    joined(&home.join("a")).await;
-    joined(&home.join("b")).await;
+    wait_for_join(&home.join("a")).await;
+    wait_for_join(&home.join("b")).await;
     assert!(!home.join("drive/files").exists());
     drop(serving);
 
@@ -44,7 +44,7 @@ async fn disks_are_saved_added_and_reloaded() {
     drop(start(home, "other", &["--port", &port]));
     let credentials = fs::read(home.join("a/credentials.json")).unwrap();
     let serving = start(home, "other", &["--disk", "a", "--disk", "c", SHARED]);
-    joined(&home.join("c")).await;
+    wait_for_join(&home.join("c")).await;
     until("the foreign disk is named", async || serving.stderr().contains("but this is cluster")).await;
     assert_eq!(fs::read(home.join("a/credentials.json")).unwrap(), credentials);
 
@@ -53,5 +53,5 @@ async fn disks_are_saved_added_and_reloaded() {
     assert!(text.contains("data_dirs = [\"files\","), "{text}");
     fs::write(&config, text.replace("/a\"", "/d\"")).unwrap();
     signal(serving.pid(), "-HUP");
-    joined(&home.join("d")).await;
+    wait_for_join(&home.join("d")).await;
 }

@@ -6,8 +6,8 @@ use reqwest::{RequestBuilder, Response};
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 use serde_json::{Value, json};
 
-use crate::dav::Mount;
-use crate::s3::Key;
+use crate::dav::DavClient;
+use crate::s3::AccessKey;
 use ringmaster::client::Page;
 use ringmaster::protocol::api::FileName;
 use ringmaster_harness::{Cluster, User};
@@ -44,10 +44,10 @@ fn header<'a>(response: &'a Response, name: &str) -> &'a str {
 }
 
 /// A read-only access key that is bound to `path`.
-async fn bound_key(cluster: &Cluster, path: &str) -> Key {
-    let made = post(cluster, "/keys", json!({"name": "bound", "permission": "read", "path": path})).await;
-    let half = |name: &str| made[name].as_str().expect("a key").to_owned();
-    Key(half("access_key"), half("secret_key"))
+async fn bound_key(cluster: &Cluster, path: &str) -> AccessKey {
+    let created = post(cluster, "/keys", json!({"name": "bound", "permission": "read", "path": path})).await;
+    let field = |name: &str| created[name].as_str().expect("a key").to_owned();
+    AccessKey(field("access_key"), field("secret_key"))
 }
 
 /// `path permission` for each hit.
@@ -66,8 +66,8 @@ async fn media_types_are_inferred_except_over_s3() {
     let declared = [("Content-Type", "text/x-mine")];
     assert_eq!(cluster.put(admin, 0, "/write?path=/bucket/typed.jpg", "bytes", &declared).await.0, 201);
 
-    let key = Key::make(&cluster, admin).await;
-    let mount = Mount { cluster: &cluster, node: 0, key: &key };
+    let key = AccessKey::create(&cluster, admin).await;
+    let mount = DavClient { cluster: &cluster, node: 0, key: &key };
     let endpoint = cluster.s3_url(0).parse().expect("a URL");
     let bucket = Bucket::new(endpoint, UrlStyle::Path, "bucket", "us-east-1").expect("a bucket");
     let credentials = Credentials::new(&key.0, &key.1);
@@ -83,12 +83,12 @@ async fn media_types_are_inferred_except_over_s3() {
             get(&cluster, admin, &format!("/read?path={path}")),
             public(&ticket["url"]),
             public(&link["link"]),
-            mount.ask("GET", &format!("/dav{path}")),
+            mount.request("GET", &format!("/dav{path}")),
         ] {
             let response = send(request).await;
             assert_eq!(header(&response, "content-type"), served, "{}", response.url());
         }
-        let properties = mount.listed(&format!("/dav{path}"), "0", "").await.1;
+        let properties = mount.propfind(&format!("/dav{path}"), "0", "").await.1;
         assert!(properties.contains(&format!("getcontenttype>{served}<")), "{properties}");
 
         // A copy has the stored type, not the inferred one.
@@ -102,7 +102,9 @@ async fn media_types_are_inferred_except_over_s3() {
 
     for (path, served) in [("/a.html", "text/html"), ("/a.svg", "image/svg+xml"), ("/a.xml", "text/xml")] {
         write(&cluster, path, "<script>alert(1)</script>").await;
-        for request in [get(&cluster, admin, &format!("/read?path={path}")), mount.ask("GET", &format!("/dav{path}"))] {
+        for request in
+            [get(&cluster, admin, &format!("/read?path={path}")), mount.request("GET", &format!("/dav{path}"))]
+        {
             let response = send(request).await;
             let sent = ["content-type", "content-security-policy", "x-content-type-options"];
             assert_eq!(sent.map(|name| header(&response, name)), [served, "sandbox", "nosniff"]);
@@ -127,7 +129,7 @@ async fn thumbnails_need_read_permission_and_refuse_bad_images() {
     assert_eq!(send(get(&cluster, bob, call).header("If-None-Match", &etag)).await.status(), 404);
     write(&cluster, "/other/empty.png", "").await;
     let key = bound_key(&cluster, "/other").await;
-    assert_eq!(send(Mount { cluster: &cluster, node: 0, key: &key }.ask("GET", call)).await.status(), 404);
+    assert_eq!(send(DavClient { cluster: &cluster, node: 0, key: &key }.request("GET", call)).await.status(), 404);
     post(&cluster, "/share", json!({"path": "/photos", "username": "bob", "permission": "read"})).await;
     assert_eq!(send(get(&cluster, bob, call)).await.status(), 200);
 
@@ -193,8 +195,8 @@ async fn a_search_finds_only_what_listings_show() {
 
     for (bound, visible) in [(folder, &[folder, edited, menu][..]), (menu, &[menu]), ("/tea", &[])] {
         let key = bound_key(&cluster, bound).await;
-        let mount = Mount { cluster: &cluster, node: 0, key: &key };
-        assert_eq!(hits(mount.ask("GET", call)).await, with("read", visible), "{bound}");
+        let mount = DavClient { cluster: &cluster, node: 0, key: &key };
+        assert_eq!(hits(mount.request("GET", call)).await, with("read", visible), "{bound}");
     }
 
     let cursor = cluster.get(0, "/list?limit=1").await.1["next_cursor"].as_str().expect("a cursor").to_owned();

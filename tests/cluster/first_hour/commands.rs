@@ -9,7 +9,7 @@ use crate::admin::{cluster_command, out};
 use ringmaster_harness::Cluster;
 
 /// Standard output and standard error of a command that succeeds.
-fn both(cluster: &Cluster, arguments: &[&str]) -> (String, String) {
+fn outputs(cluster: &Cluster, arguments: &[&str]) -> (String, String) {
     let output = cluster_command(cluster, arguments);
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).expect("UTF-8"));
     assert!(output.status.success(), "{arguments:?}: {stderr}");
@@ -72,12 +72,12 @@ async fn codes_keys_and_links_come_with_their_next_step() {
         (&["users", "reset", "dan"], "login dan --code"),
         (&["invite", "create"], "signup USERNAME --invite"),
     ] {
-        let (code, note) = both(&cluster, command);
+        let (code, note) = outputs(&cluster, command);
         let url = cluster.url(0);
         assert!(code.lines().count() == 1 && note.contains(&format!("--url {url} {step} {code}")), "{code}{note}");
     }
-    assert_eq!(both(&cluster, &["--quiet", "invite", "create"]).1, "");
-    let (key, note) = both(&cluster, &["key", "create", "laptop"]);
+    assert_eq!(outputs(&cluster, &["--quiet", "invite", "create"]).1, "");
+    let (key, note) = outputs(&cluster, &["key", "create", "laptop"]);
     assert!(key.starts_with("access key: ") && key.lines().count() == 2, "{key}");
     let endpoints = cluster.get(0, "/endpoints").await.1;
     let s3 = endpoints["s3_url"].as_str().expect("the harness enables S3");
@@ -92,7 +92,7 @@ async fn codes_keys_and_links_come_with_their_next_step() {
     run("sessions --end-all list", 2);
 
     run("mkdir /photos/2019 /inbox", 0);
-    let (listed, note) = both(&cluster, &["shares", "/photos"]);
+    let (listed, note) = outputs(&cluster, &["shares", "/photos"]);
     assert!(listed.is_empty() && note.contains("is not shared"), "{note}");
     let link = run("link /photos --ttl 1d", 0);
     let inbox = run("link create /inbox --upload-only --max-files 2 --max-size 1M", 0);

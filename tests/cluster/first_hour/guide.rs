@@ -1,5 +1,5 @@
-//! The README and the getting-started page, followed from an archive of this build. `scripts/test-release` does the same
-//! with a release archive in a minimal Debian system.
+//! The README and the getting-started page, followed from an archive of this build. `scripts/test-release` does the
+//! same with a release archive in a minimal Debian system.
 
 use std::fs::{Permissions, set_permissions};
 use std::os::unix::fs::PermissionsExt as _;

@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use ringmaster_harness::{Cluster, User, until};
 
 /// The `Accept` header of a browser that opens a URL in a tab.
-const BROWSER: &str = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
+const BROWSER_ACCEPT: &str = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8";
 /// The default of Java's `HttpURLConnection`.
-const JAVA: &str = "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2";
+const JAVA_ACCEPT: &str = "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2";
 
 async fn send(request: RequestBuilder) -> (u16, String) {
     let response = request.send().await.expect("a response");
@@ -36,13 +36,13 @@ async fn put(cluster: &Cluster, node: usize, path: &str, body: impl Into<Body>) 
 /// Creates a link and returns its path and the whole response.
 async fn create(cluster: &Cluster, user: &User, endpoint: &str, mut fields: Value) -> (String, Value) {
     fields["name"] = json!("test");
-    let (status, made) = cluster.insist(user, 0, endpoint, &fields).await;
-    assert_eq!(status, 201, "{made}");
-    (made["link"].as_str().expect("a link").to_owned(), made)
+    let (status, created) = cluster.post_with_retry(user, 0, endpoint, &fields).await;
+    assert_eq!(status, 201, "{created}");
+    (created["link"].as_str().expect("a link").to_owned(), created)
 }
 
 /// One field of each element of a list.
-fn each(list: &Value, field: &str) -> Vec<String> {
+fn field_values(list: &Value, field: &str) -> Vec<String> {
     list.as_array().expect("a list").iter().map(|item| item[field].as_str().expect("text").to_owned()).collect()
 }
 
@@ -55,7 +55,7 @@ async fn browsers_get_a_page_programs_get_bytes_and_creators_see_their_links() {
     let cluster = Cluster::start(1, 1).await;
     let (ann, bob) = (cluster.user("ann").await, cluster.user("bob").await);
     for name in ["202.jpg", "2010.jpg", "201.jpg", "zoo/%22%3E%3Cb%3E.html"] {
-        assert_eq!(cluster.insist_put(&ann, 0, &format!("/write?path=/trip/{name}"), b"<script>").await.0, 201);
+        assert_eq!(cluster.put_with_retry(&ann, 0, &format!("/write?path=/trip/{name}"), b"<script>").await.0, 201);
     }
     let link = async |path: &str, mut terms: Value| {
         (terms["path"], terms["permission"]) = (json!(path), json!("read"));
@@ -63,21 +63,23 @@ async fn browsers_get_a_page_programs_get_bytes_and_creators_see_their_links() {
     };
 
     let (file, key) = link("/trip/201.jpg", json!({})).await;
-    let page = get(&cluster, &file, BROWSER).await.1;
+    let page = get(&cluster, &file, BROWSER_ACCEPT).await.1;
     for part in ["<h1>201.jpg</h1>", "8 B · Shared by ann", "<img src=\"?raw=true\"", "?download=201.jpg"] {
         assert!(page.contains(part), "{part}: {page}");
     }
     assert!(!page.contains("trip"), "{page}");
-    for (query, accept) in [("", "*/*"), ("", JAVA), ("?raw=true", BROWSER), ("?download=a", BROWSER)] {
+    for (query, accept) in
+        [("", "*/*"), ("", JAVA_ACCEPT), ("?raw=true", BROWSER_ACCEPT), ("?download=a", BROWSER_ACCEPT)]
+    {
         assert_eq!(get(&cluster, &format!("{file}{query}"), accept).await, (200, "<script>".to_owned()), "{accept}");
     }
 
     let (folder, _) = link("/trip", json!({})).await;
-    let page = get(&cluster, &folder, BROWSER).await.1;
+    let page = get(&cluster, &folder, BROWSER_ACCEPT).await.1;
     let places = [">zoo/<", ">201.jpg<", ">202.jpg<", ">2010.jpg<"].map(|name| page.find(name).expect("it is listed"));
     assert!(places.is_sorted() && page.contains("Shared by ann"), "{page}");
     let html = format!("{folder}?path=/zoo/%22%3E%3Cb%3E.html");
-    let page = get(&cluster, &html, BROWSER).await.1;
+    let page = get(&cluster, &html, BROWSER_ACCEPT).await.1;
     assert!(page.contains("data-text") && !page.contains("<b>") && !page.contains("<script>"), "{page}");
     let raw = request(&cluster, Method::GET, 0, &format!("{html}&raw=true")).send().await.expect("a response");
     assert_eq!(raw.headers()["content-security-policy"], "sandbox");
@@ -86,18 +88,18 @@ async fn browsers_get_a_page_programs_get_bytes_and_creators_see_their_links() {
     let (limited, _) = link("/trip/202.jpg", json!({"downloads": 1})).await;
     let (locked, _) = link("/trip/202.jpg", json!({"password": "secret"})).await;
     for gated in [&limited, &locked] {
-        let page = get(&cluster, &format!("{gated}?raw=true"), BROWSER).await.1;
+        let page = get(&cluster, &format!("{gated}?raw=true"), BROWSER_ACCEPT).await.1;
         assert!(page.contains("<form") && !page.contains("<img") && !page.contains("<script"), "{page}");
         assert_eq!(page.contains("Shared by ann"), *gated == limited, "{page}");
         assert_eq!(get(&cluster, &format!("{gated}?raw=true"), "image/*").await.0, 403);
     }
-    assert!(get(&cluster, &limited, BROWSER).await.1.contains("Downloads left: 1 of 1"));
+    assert!(get(&cluster, &limited, BROWSER_ACCEPT).await.1.contains("Downloads left: 1 of 1"));
 
     let (inbox, _) = create(&cluster, &ann, "/links/upload", json!({"path": "/trip"})).await;
     let whole_account = json!({"name": "not a link", "permission": "read"});
     let whole_account = cluster.post(&ann, 0, "/keys", &whole_account).await.1;
     let listed = async |user: &User, query: &str| {
-        let mut links = each(&cluster.get_as(user, 0, &format!("/links{query}")).await.1["links"], "link");
+        let mut links = field_values(&cluster.get_as(user, 0, &format!("/links{query}")).await.1["links"], "link");
         links.sort();
         links
     };
@@ -117,29 +119,29 @@ async fn browsers_get_a_page_programs_get_bytes_and_creators_see_their_links() {
         }
     }
 
-    assert_eq!(cluster.insist_put(&bob, 0, "/write?path=/of-bob", b"").await.0, 201);
+    assert_eq!(cluster.put_with_retry(&bob, 0, "/write?path=/of-bob", b"").await.0, 201);
     for (user, path, with) in [(&ann, "/trip/zoo", "bob"), (&bob, "/of-bob", "ann"), (&ann, "/trip/201.jpg", "bob")] {
         let share = json!({"path": path, "username": with, "permission": "read"});
         assert_eq!(cluster.post(user, 0, "/share", &share).await.0, 200);
     }
     assert_eq!(cluster.post(&ann, 0, "/delete", &json!({"path": "/trip/201.jpg"})).await.0 / 100, 2);
     let given = cluster.get_as(&ann, 0, "/shares/given").await.1;
-    assert_eq!(each(&given["shares"], "path"), ["/trip/zoo"]);
+    assert_eq!(field_values(&given["shares"], "path"), ["/trip/zoo"]);
     assert_eq!((&given["shares"][0]["with"], &given["next_cursor"]), (&json!(["bob"]), &Value::Null));
     assert_eq!(cluster.get_as(&ann, 0, "/shares/given?cursor=x").await.0, 400);
-    assert_refused(get(&cluster, &file, BROWSER).await, 404, "This link is invalid");
+    assert_refused(get(&cluster, &file, BROWSER_ACCEPT).await, 404, "This link is invalid");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upload_link_only_adds_files_and_is_bounded_across_nodes() {
     let cluster = Cluster::start(3, 1).await;
     let ann = cluster.user("ann").await;
-    assert_eq!(cluster.insist_put(&ann, 0, "/write?path=/inbox/private.txt", b"old").await.0, 201);
+    assert_eq!(cluster.put_with_retry(&ann, 0, "/write?path=/inbox/private.txt", b"old").await.0, 201);
     let upload_link = async |mut limits: Value| {
         limits["path"] = json!("/inbox");
         create(&cluster, &ann, "/links/upload", limits).await
     };
-    let names = async || each(&cluster.get_as(&ann, 0, "/list?path=/inbox").await.1["files"], "path");
+    let names = async || field_values(&cluster.get_as(&ann, 0, "/list?path=/inbox").await.1["files"], "path");
     let (link, key) = upload_link(json!({})).await;
 
     // The response is the same whether or not the name was in use, and a retry stores nothing more.
@@ -158,7 +160,7 @@ async fn an_upload_link_only_adds_files_and_is_bounded_across_nodes() {
     assert_refused(put(&cluster, 0, &link, "x").await, 405, "final slash");
 
     // Nothing can be read, at this route or any other.
-    let (status, page) = get(&cluster, &link, BROWSER).await;
+    let (status, page) = get(&cluster, &link, BROWSER_ACCEPT).await;
     assert!(status == 200 && page.contains("Upload to inbox") && !page.contains("private"), "{page}");
     for query in ["path=/private.txt", "path=/missing", "download=a.zip", "raw=true", "cursor=a"] {
         assert_refused(get(&cluster, &format!("{link}?{query}"), "*/*").await, 403, "uploads only");
@@ -197,7 +199,7 @@ async fn an_upload_link_only_adds_files_and_is_bounded_across_nodes() {
     let (stored, refused): (Vec<_>, Vec<_>) = responses.into_iter().partition(|(status, _)| *status == 201);
     assert_eq!((stored.len(), names().await.len()), (5, 7), "{refused:?}");
     refused.into_iter().for_each(|response| assert_refused(response, 507, "reached its file limit (5)"));
-    assert!(get(&cluster, &few, BROWSER).await.1.contains("reached its file limit"));
+    assert!(get(&cluster, &few, BROWSER_ACCEPT).await.1.contains("reached its file limit"));
 
     // The size limit holds for files of several extents, and for bodies without a length.
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/policy", &json!({"extent_bytes": 4 << 20})).await.0, 200);

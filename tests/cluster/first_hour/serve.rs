@@ -19,7 +19,7 @@ struct Shell {
 }
 
 #[derive(Debug)]
-struct Ended {
+struct CommandOutput {
     code: i32,
     out: String,
     err: String,
@@ -51,17 +51,17 @@ impl Shell {
         command
     }
 
-    fn run(&self, line: &str) -> Ended {
+    fn run(&self, line: &str) -> CommandOutput {
         let output = self.command(line).output().unwrap();
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-        Ended { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
+        CommandOutput { code: output.status.code().unwrap(), out: text(output.stdout), err: text(output.stderr) }
     }
 
     #[track_caller]
-    fn expect(&self, line: &str, code: i32, text: &str) -> Ended {
-        let ended = self.run(line);
-        assert!(ended.code == code && (ended.out.contains(text) || ended.err.contains(text)), "{line}: {ended:#?}");
-        ended
+    fn expect(&self, line: &str, code: i32, text: &str) -> CommandOutput {
+        let result = self.run(line);
+        assert!(result.code == code && (result.out.contains(text) || result.err.contains(text)), "{line}: {result:#?}");
+        result
     }
 
     /// Runs `ringmaster serve FOLDER OPTIONS` and waits for its start message.
@@ -73,18 +73,19 @@ impl Shell {
 
     /// The exit code and the results of a `doctor` command.
     fn doctor(&self, line: &str) -> (i32, Vec<Value>) {
-        let ended = self.run(&format!("{line} --json"));
-        let report: Value = serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{line}: {ended:#?}"));
-        (ended.code, report["checks"].as_array().unwrap().clone())
+        let result = self.run(&format!("{line} --json"));
+        let report: Value = serde_json::from_str(&result.out).unwrap_or_else(|_| panic!("{line}: {result:#?}"));
+        (result.code, report["checks"].as_array().unwrap().clone())
     }
 
-    /// Runs a `doctor` command, which must report each of `expected`: a check, a status, and a part of the message or fix.
+    /// Runs a `doctor` command, which must report each of `expected`: a check, a status, and a part of the message or
+    /// fix.
     #[track_caller]
-    fn finds(&self, line: &str, expected: &[(&str, &str, &str)]) {
+    fn assert_doctor_reports(&self, line: &str, expected: &[(&str, &str, &str)]) {
         let (code, results) = self.doctor(line);
         for (check, status, text) in expected {
-            let is_it = |result: &&Value| result["check"] == *check && result["status"] == *status;
-            let found = results.iter().filter(is_it).find(|result| result.to_string().contains(text));
+            let is_match = |result: &&Value| result["check"] == *check && result["status"] == *status;
+            let found = results.iter().filter(is_match).find(|result| result.to_string().contains(text));
             let found = found.unwrap_or_else(|| panic!("{line}: no {status} {check} with {text:?}: {results:#?}"));
             assert_eq!(found["fix"].is_string(), matches!(*status, "failed" | "warning"), "{found}");
         }
@@ -96,7 +97,7 @@ impl Shell {
 impl Server {
     /// The value of a line of the start message.
     #[track_caller]
-    fn says(&self, label: &str) -> &str {
+    fn startup_field(&self, label: &str) -> &str {
         let value = self.message.lines().find_map(|line| line.strip_prefix(label));
         value.unwrap_or_else(|| panic!("no {label} in {}", self.message)).trim()
     }

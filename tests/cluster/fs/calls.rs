@@ -4,30 +4,32 @@ use std::fmt::Debug;
 
 use serde_json::Value;
 
-use ringmaster_client::{ClientError, Directory};
+use ringmaster_client::{ClientError, DirectoryClient};
 use ringmaster_harness::{Cluster, User};
-use ringmaster_protocol::api::FileName;
-use ringmaster_protocol::fs::{Child, Create, Edit, InodeKind, LockType, Patch, RangeLock};
+use ringmaster_protocol::api::FileSelector;
+use ringmaster_protocol::fs::{
+    ChildSelector, CreateInodeRequest, EditParams, InodeKindName, LockType, PatchParams, RangeLockInfo,
+};
 use ringmaster_protocol::problem::Code;
 
-pub(super) fn client(cluster: &Cluster, user: &User) -> Directory {
+pub(super) fn client(cluster: &Cluster, user: &User) -> DirectoryClient {
     cluster.client().with_token(Some(user.token.clone())).expect("a valid token")
 }
 
-pub(super) const fn id(file_id: u64) -> FileName {
-    FileName { file_id: Some(file_id), path: None, owner: None }
+pub(super) const fn id(file_id: u64) -> FileSelector {
+    FileSelector { file_id: Some(file_id), path: None, owner: None }
 }
 
-pub(super) fn child(parent: u64, name: &str) -> Child {
-    Child { parent, name: name.to_owned() }
+pub(super) fn child(parent: u64, name: &str) -> ChildSelector {
+    ChildSelector { parent, name: name.to_owned() }
 }
 
-pub(super) fn append() -> Patch {
-    Patch { edit: Edit { append: true, ..Edit::default() }, ..Patch::default() }
+pub(super) fn append() -> PatchParams {
+    PatchParams { edit: EditParams { append: true, ..EditParams::default() }, ..PatchParams::default() }
 }
 
-pub(super) const fn lock(file_id: u64, lease: u64, kind: LockType) -> RangeLock {
-    RangeLock { file_id, lease, holder: 3, flock: false, start: 0, end: u64::MAX, kind, pid: 4 }
+pub(super) const fn lock(file_id: u64, lease: u64, kind: LockType) -> RangeLockInfo {
+    RangeLockInfo { file_id, lease, holder: 3, flock: false, start: 0, end: u64::MAX, kind, pid: 4 }
 }
 
 #[track_caller]
@@ -36,17 +38,21 @@ pub(super) fn code(result: Result<impl Debug, ClientError>) -> Code {
     error.code().unwrap_or_else(|| panic!("{error}"))
 }
 
-pub(super) async fn root(fs: &Directory) -> u64 {
-    fs.inode(&FileName { file_id: None, path: Some("/".to_owned()), owner: None }).await.expect("the root").file_id
+pub(super) async fn root(fs: &DirectoryClient) -> u64 {
+    fs.inode(&FileSelector { file_id: None, path: Some("/".to_owned()), owner: None }).await.expect("the root").file_id
 }
 
-pub(super) async fn create(fs: &Directory, parent: u64, name: &str, kind: InodeKind) -> u64 {
-    fs.create_inode(&Create { at: child(parent, name), kind, ..Create::default() }).await.expect(name).inode.file_id
+pub(super) async fn create(fs: &DirectoryClient, parent: u64, name: &str, kind: InodeKindName) -> u64 {
+    fs.create_inode(&CreateInodeRequest { at: child(parent, name), kind, ..CreateInodeRequest::default() })
+        .await
+        .expect(name)
+        .inode
+        .file_id
 }
 
 /// Creates an empty file in the root.
-pub(super) async fn file(fs: &Directory, name: &str) -> u64 {
-    create(fs, root(fs).await, name, InodeKind::File).await
+pub(super) async fn file(fs: &DirectoryClient, name: &str) -> u64 {
+    create(fs, root(fs).await, name, InodeKindName::File).await
 }
 
 /// One attempt, as the admin.

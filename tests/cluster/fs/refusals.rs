@@ -6,31 +6,34 @@ use futures_util::stream;
 use serde_json::{Value, json};
 
 use super::calls::{append, child, client, code, create, file, id, lock, post, root};
-use ringmaster_client::Directory;
+use ringmaster_client::DirectoryClient;
 use ringmaster_harness::{Cluster, Setup};
-use ringmaster_protocol::fs::{Create, InodeKind, LockType, PosixChange, Rename, Unlink};
+use ringmaster_protocol::fs::{CreateInodeRequest, InodeKindName, LockType, PosixUpdate, RenameRequest, UnlinkRequest};
 use ringmaster_protocol::problem::Code;
 
-async fn key(cluster: &Cluster, call: &str, body: Value) -> Directory {
-    let made = cluster.insist(&cluster.admin, 0, call, &body).await.1;
-    let half = |name: &str| made[name].as_str().unwrap_or_else(|| panic!("{made}"));
-    cluster.client().with_access_key(half("access_key"), half("secret_key"))
+async fn key(cluster: &Cluster, call: &str, body: Value) -> DirectoryClient {
+    let created = cluster.post_with_retry(&cluster.admin, 0, call, &body).await.1;
+    let field = |name: &str| created[name].as_str().unwrap_or_else(|| panic!("{created}"));
+    cluster.client().with_access_key(field("access_key"), field("secret_key"))
 }
 
 /// The refusals of every change to the file `f` in `dir`.
-async fn changes(fs: &Directory, dir: u64, f: u64) -> [Code; 7] {
+async fn changes(fs: &DirectoryClient, dir: u64, f: u64) -> [Code; 7] {
     [
         code(fs.patch(&id(f), &append(), "x".into()).await),
         code(fs.patch(&id(f), &append(), vec![0; 300_000].into()).await),
         code(fs.open_draft(f, false).await),
-        code(fs.set_inode(&id(f), &PosixChange::default()).await),
-        code(fs.create_inode(&Create { at: child(dir, "new"), ..Create::default() }).await),
-        code(fs.unlink(&Unlink { at: child(dir, "f"), ..Unlink::default() }).await),
-        code(fs.rename_inode(&Rename { from: child(dir, "f"), to: child(dir, "g"), ..Rename::default() }).await),
+        code(fs.set_inode(&id(f), &PosixUpdate::default()).await),
+        code(fs.create_inode(&CreateInodeRequest { at: child(dir, "new"), ..CreateInodeRequest::default() }).await),
+        code(fs.unlink(&UnlinkRequest { at: child(dir, "f"), ..UnlinkRequest::default() }).await),
+        code(
+            fs.rename_inode(&RenameRequest { from: child(dir, "f"), to: child(dir, "g"), ..RenameRequest::default() })
+                .await,
+        ),
     ]
 }
 
-async fn reads(fs: &Directory, dir: u64, f: u64) -> [Option<Code>; 5] {
+async fn reads(fs: &DirectoryClient, dir: u64, f: u64) -> [Option<Code>; 5] {
     let errors = [
         fs.inode(&id(f)).await.err(),
         fs.lookup(&child(dir, "f")).await.err(),
@@ -46,13 +49,18 @@ async fn keys_links_and_other_users_keep_their_bounds() {
     let cluster = Cluster::start(1, 1).await;
     let (owner, bob) = (client(&cluster, &cluster.admin), client(&cluster, &cluster.user("bob").await));
     let top = root(&owner).await;
-    let (dir, out) =
-        (create(&owner, top, "in", InodeKind::Directory).await, create(&owner, top, "out", InodeKind::Directory).await);
-    let hidden = create(&owner, out, "f", InodeKind::File).await;
+    let (dir, out) = (
+        create(&owner, top, "in", InodeKindName::Directory).await,
+        create(&owner, top, "out", InodeKindName::Directory).await,
+    );
+    let hidden = create(&owner, out, "f", InodeKindName::File).await;
     let bound = key(&cluster, "/keys", json!({"name": "a", "permission": "write", "path": "/in"})).await;
-    let f = create(&bound, dir, "e", InodeKind::File).await;
+    let f = create(&bound, dir, "e", InodeKindName::File).await;
     bound.patch(&id(f), &append(), "data".into()).await.unwrap();
-    bound.rename_inode(&Rename { from: child(dir, "e"), to: child(dir, "f"), ..Rename::default() }).await.unwrap();
+    bound
+        .rename_inode(&RenameRequest { from: child(dir, "e"), to: child(dir, "f"), ..RenameRequest::default() })
+        .await
+        .unwrap();
     let (draft, lease) = (owner.open_draft(hidden, false).await.unwrap().id, owner.renew_lease(None).await.unwrap().id);
     for outsider in [&bound, &bob] {
         assert_eq!(reads(outsider, out, hidden).await, [Some(Code::NotFound); 5]);
@@ -117,7 +125,7 @@ async fn invalid_patches_change_nothing() {
             assert_eq!(patch("offset=0", body.into(), &[header]).await.1["code"], expected, "{header:?}");
         }
     }
-    let held = cluster.insist(&cluster.admin, 0, "/lock", &json!({"path": "/f"})).await.1;
+    let held = cluster.post_with_retry(&cluster.admin, 0, "/lock", &json!({"path": "/f"})).await.1;
     assert_eq!(patch("offset=0", "ab".into(), &[]).await.1["code"], "locked");
     let (token, etag) = (("Lock-Token", held["lock_token"].as_str().unwrap()), format!("\"{f}-1\""));
     assert_eq!(patch("offset=1", chunked("ab"), &[token, ("If-Match", &etag)]).await.1["version"], 2);
@@ -132,7 +140,7 @@ async fn rejects_invalid_names_fields_and_queries() {
     let (top, f) = (root(&fs).await, file(&fs, "f").await);
     for name in ["", ".", "..", "a/b", "a\0", &"n".repeat(256)] {
         assert_eq!(
-            code(fs.create_inode(&Create { at: child(top, name), ..Create::default() }).await),
+            code(fs.create_inode(&CreateInodeRequest { at: child(top, name), ..CreateInodeRequest::default() }).await),
             Code::InvalidPath
         );
     }

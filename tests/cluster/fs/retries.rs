@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::calls::{client, file, post};
-use crate::upheaval::expect_clean;
+use crate::leader_kills::expect_clean;
 use ringmaster_harness::{Cluster, Setup, noise, sha256, until};
 
 const APPEND: &str = "/patch?path=/f&append=true";
@@ -25,7 +25,7 @@ async fn a_retried_append_takes_effect_once_and_keeps_its_copies() {
     until("the copies of the other attempts are deleted", async || copies() == 2).await;
     assert_eq!(post(&cluster, 0, APPEND, "other", &key).await.1["code"], "idempotency_key_reused");
 
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/move", &json!({"from": "/f", "to": "/g"})).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/move", &json!({"from": "/f", "to": "/g"})).await.0, 200);
     assert_eq!(post(&cluster, 1, APPEND, bytes.clone(), &key).await, attempts[0]);
     assert!(cluster.read(&cluster.admin, 2, "/g").await.unwrap() == bytes);
 

@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use super::words;
-use crate::backup::{back_up, cli, quick, restore, run, text, unused, verify, write};
-use crate::upheaval::expect_clean;
+use super::cli_text;
+use crate::backup::{back_up, cli, empty_cluster, fast_setup, restore, run, text, verify, write};
+use crate::leader_kills::expect_clean;
 use ringmaster_harness::{Cluster, files_below, noise, packed_below, until, write_secret};
 
 const MIB: usize = 1 << 20;
 
 /// One copy of each file, in extents of 4 MiB. Only file server 1 runs; the second process is its replacement.
 async fn with_spare_server() -> Cluster {
-    let mut cluster = Cluster::prepare(&quick(1, 2).without_file_cache());
+    let mut cluster = Cluster::prepare(&fast_setup(1, 2).without_file_cache());
     cluster.nodes[0].start();
     cluster.servers[0].start();
     cluster.wait_ready().await;
@@ -32,13 +32,13 @@ async fn replace_server(cluster: &mut Cluster) {
 }
 
 async fn post(cluster: &Cluster, call: &str, body: Value) {
-    let (status, response) = cluster.insist(&cluster.admin, 0, call, &body).await;
+    let (status, response) = cluster.post_with_retry(&cluster.admin, 0, call, &body).await;
     assert!(status < 300, "{call}: {response}");
 }
 
 /// Runs a command, checks its exit code and that its output has `expected`, and returns its standard output.
 async fn expect(cluster: &Cluster, args: &[&str], code: i32, expected: &str) -> String {
-    let (exit, out, err) = words(cluster, args).await;
+    let (exit, out, err) = cli_text(cluster, args).await;
     assert!(exit == Some(code) && (out.contains(expected) || err.contains(expected)), "{args:?}: {exit:?}\n{out}{err}");
     out
 }
@@ -139,7 +139,7 @@ async fn a_refill_replaces_damaged_copies_on_the_only_server_but_not_with_other_
     let (dir, data) = (cluster.dir.path().join("backup"), &cluster.servers[0].data);
     back_up(&cluster, &dir).await;
     packed_below(data).values().for_each(|copy| flip(&copy.file, copy.content.start + 9));
-    let large = super::blob_of(data, &files[1].1);
+    let large = super::find_blob(data, &files[1].1);
     flip(&large, 9);
     expect(&cluster, &["ring", "scrub"], 0, "").await;
     until("both files are lost", async || lost(&cluster).await.len() == 2).await;
@@ -178,7 +178,7 @@ async fn a_write_off_needs_confirmation_and_is_undone_by_the_returning_disk() {
     let dir = cluster.dir.path().join("backup");
     assert_eq!(back_up(&cluster, &dir).await["written_off_files"], 1);
     assert_eq!(verify(&dir).await.code, Some(0));
-    let mut new = unused(1, 1).await;
+    let mut new = empty_cluster(1, 1).await;
     assert!(restore(&dir, &new).await.err.contains("written off before the backup"));
     let args = ["restore", text(&dir), "--without-damaged", "--config", text(&new.nodes[0].config)];
     assert_eq!(run(new.url(0), "none", &args).await.out["left_out"], 1);
@@ -242,7 +242,7 @@ async fn transfers_resend_lost_files_and_no_others() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_without_the_current_version_keeps_the_previous_one() {
-    let (old, mut new) = tokio::join!(with_spare_server(), unused(1, 1));
+    let (old, mut new) = tokio::join!(with_spare_server(), empty_cluster(1, 1));
     post(&old, "/admin/safe-mode", json!({"on": true})).await;
     write(&old, "/log", b"one".to_vec()).await;
     append(&old, "/log", b" two").await;
@@ -263,7 +263,7 @@ async fn a_restore_without_the_current_version_keeps_the_previous_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_on_a_silent_server_are_listed_before_it_is_declared_down() {
-    let cluster = Cluster::set_up(quick(1, 1).with("RINGMASTER__DETECTION__DEAD_AFTER", "10m")).await;
+    let cluster = Cluster::set_up(fast_setup(1, 1).with("RINGMASTER__DETECTION__DEAD_AFTER", "10m")).await;
     let file_id = write(&cluster, "/file", b"data".to_vec()).await["file_id"].as_u64().expect("an id");
     let frozen = std::process::Command::new("kill").args(["-STOP", &cluster.servers[0].pid().to_string()]).status();
     assert!(frozen.expect("kill runs").success());

@@ -11,12 +11,12 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Desk, finish, is_root, noise, ran};
+use super::{Workstation, finish, is_root, noise, try_run};
 use ringmaster_testkit::skip::skip;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_be_read_but_once_is_stored_whole() {
-    let desk = Desk::new().await;
+async fn unseekable_input_is_stored_completely() {
+    let desk = Workstation::new().await;
     let content = noise(3 << 20);
     desk.write("content", &content);
     let pipe = desk.pipe("pipe");
@@ -25,42 +25,42 @@ async fn what_can_be_read_but_once_is_stored_whole() {
         // A plain thread: the runtime waits for its own threads, and this write blocks forever without a reader.
         std::thread::spawn(move || fs::write(pipe, content).expect("written"))
     };
-    desk.run(&["put", "pipe", "/pipe"]).await.is(0, &[]);
+    desk.run(&["put", "pipe", "/pipe"]).await.assert_exit(0, &[]);
     writing.join().expect("no panic");
     for (script, stored) in [
         ("cat content | \"$R\" put - /stdin", "/stdin"),
         ("cat content | \"$R\" put /dev/stdin /named", "/named"),
         ("\"$R\" put - /redirected < content", "/redirected"),
     ] {
-        desk.sh(script).await.is(0, &[]);
+        desk.sh(script).await.assert_exit(0, &[]);
         assert!(desk.stored(stored).await == content, "{script}");
     }
     assert!(desk.stored("/pipe").await == content);
-    desk.run(&["put", "/dev/null", "/empty"]).await.is(0, &[]);
+    desk.run(&["put", "/dev/null", "/empty"]).await.assert_exit(0, &[]);
     assert_eq!(desk.stored("/empty").await, b"");
     // Small input needs no temporary file.
-    desk.sh("printf little | TMPDIR=/nowhere \"$R\" put - /little").await.is(0, &[]);
+    desk.sh("printf little | TMPDIR=/nowhere \"$R\" put - /little").await.assert_exit(0, &[]);
     assert_eq!(desk.stored("/little").await, b"little");
     let much = desk.sh("TMPDIR=/nowhere \"$R\" put - /much < content").await;
-    much.is(1, &["cannot buffer standard input in /nowhere"]);
-    desk.sh("\"$R\" put - /folder < .").await.is(1, &["cannot read standard input: Is a directory"]);
-    desk.is_tidy();
+    much.assert_exit(1, &["cannot buffer standard input in /nowhere"]);
+    desk.sh("\"$R\" put - /folder < .").await.assert_exit(1, &["cannot read standard input: Is a directory"]);
+    desk.assert_no_temp_files();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_kept_leaves_room_for_others() {
-    let desk = Desk::new().await;
+async fn buffering_stdin_does_not_fill_the_disk() {
+    let desk = Workstation::new().await;
     desk.write("content", noise(8 << 20));
     let script = "TMPDIR=small \"$R\" put - /a < content; code=$?; ls -A small; exit $code";
-    let Some(ended) = desk.on_a_small_disk(4096, script).await else { return };
-    ended.is(1, &["cannot buffer standard input in small", "there is not enough free space; set TMPDIR"]);
-    assert_eq!(ended.out, b"");
+    let Some(result) = desk.on_a_small_disk(4096, script).await else { return };
+    result.assert_exit(1, &["cannot buffer standard input in small", "there is not enough free space; set TMPDIR"]);
+    assert_eq!(result.out, b"");
     assert!(!desk.is_stored("/a").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_without_a_true_size_are_stored_whole() {
-    let desk = Desk::new().await;
+async fn files_with_a_wrong_reported_size_are_stored_completely() {
+    let desk = Workstation::new().await;
     // Files in /proc report a size of zero, and those in /sys a size of one page.
     let known =
         ["/proc/version", "/proc/filesystems", "/sys/kernel/mm/transparent_hugepage/enabled", "/sys/kernel/profiling"];
@@ -68,15 +68,15 @@ async fn files_without_a_true_size_are_stored_whole() {
     assert!(!found.is_empty(), "there is a /proc");
     for (at, name) in found.into_iter().enumerate() {
         let stored = format!("/{at}");
-        desk.run(&["put", name, &stored]).await.is(0, &[]);
+        desk.run(&["put", name, &stored]).await.assert_exit(0, &[]);
         assert_eq!(desk.stored(&stored).await, fs::read(name).expect("read"), "{name}");
     }
-    desk.is_tidy();
+    desk.assert_no_temp_files();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_block_device_is_stored_and_written_as_a_whole() {
-    let desk = Desk::new().await;
+    let desk = Workstation::new().await;
     let content = noise(2 << 20);
     let image = desk.write("image", &content);
     let made = Command::new("losetup").args(["-f", "--show"]).arg(&image).output();
@@ -85,8 +85,8 @@ async fn a_block_device_is_stored_and_written_as_a_whole() {
         Ok(output) => return skip("a block device (root, losetup)", &String::from_utf8_lossy(&output.stderr)),
         Err(error) => return skip("a block device (root, losetup)", &error.to_string()),
     };
-    let _detach = Detach(device.clone());
-    desk.run(&["put", &device, "/disk"]).await.is(0, &[]);
+    let _detach = LoopDeviceGuard(device.clone());
+    desk.run(&["put", &device, "/disk"]).await.assert_exit(0, &[]);
     assert!(desk.stored("/disk").await == content);
 
     desk.store("/other", noise(1 << 20)).await;
@@ -94,27 +94,29 @@ async fn a_block_device_is_stored_and_written_as_a_whole() {
         let exclusive = rustix::fs::OFlags::EXCL.bits().cast_signed();
         let held = fs::File::options().read(true).custom_flags(exclusive).open(&device);
         let _held = held.expect("nobody else has it");
-        desk.run(&["get", "-f", "/other", &device]).await.is(1, &["busy", "hint: stop the program that uses it"]);
+        desk.run(&["get", "-f", "/other", &device])
+            .await
+            .assert_exit(1, &["busy", "hint: stop the program that uses it"]);
     }
-    desk.run(&["get", "-f", "/other", &device]).await.is(0, &[]);
+    desk.run(&["get", "-f", "/other", &device]).await.assert_exit(0, &[]);
     let mut start = vec![0; 1 << 20];
     fs::File::open(&device).expect("readable").read_exact_at(&mut start, 0).expect("read");
     assert!(start == noise(1 << 20));
     desk.store("/large", noise(3 << 20)).await;
-    desk.run(&["get", "-f", "/large", &device]).await.is(1, &["No space left"]);
+    desk.run(&["get", "-f", "/large", &device]).await.assert_exit(1, &["No space left"]);
 }
 
-struct Detach(String);
+struct LoopDeviceGuard(String);
 
-impl Drop for Detach {
+impl Drop for LoopDeviceGuard {
     fn drop(&mut self) {
-        drop(ran(Command::new("losetup").args(["-d", &self.0])));
+        drop(try_run(Command::new("losetup").args(["-d", &self.0])));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_is_being_written_is_refused() {
-    let desk = Desk::new().await;
+    let desk = Workstation::new().await;
     // Large enough for the other thread to append during the upload.
     let path = desk.write("log", noise(32 << 20));
     let stop = Arc::new(AtomicBool::new(false));
@@ -131,28 +133,28 @@ async fn a_file_that_is_being_written_is_refused() {
     let through = desk.sh("head -c 1000000 log | \"$R\" put - /log").await;
     stop.store(true, Ordering::Relaxed);
     writing.join().expect("no panic");
-    refused.is(1, &["cannot read log: it was modified during the upload", "through standard input"]);
-    through.is(0, &[]);
+    refused.assert_exit(1, &["cannot read log: it was modified during the upload", "through standard input"]);
+    through.assert_exit(0, &[]);
     assert_eq!(desk.stored("/log").await.len(), 1_000_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn links_holes_and_second_names_are_stored_as_files() {
-    let desk = Desk::new().await;
+async fn links_and_sparse_files_are_stored_as_files() {
+    let desk = Workstation::new().await;
     desk.write("t/one", "bytes");
     fs::hard_link(desk.at("t/one"), desk.at("t/two")).expect("linked");
     desk.link("t/link", "one");
     desk.link("t/dangling", "nothing");
     desk.pipe("t/pipe");
     let _listener = UnixListener::bind(desk.at("t/socket")).expect("bound");
-    desk.run(&["put", "t/link", "/link"]).await.is(0, &[]);
+    desk.run(&["put", "t/link", "/link"]).await.assert_exit(0, &[]);
     assert_eq!(desk.stored("/link").await, b"bytes");
-    desk.run(&["put", "t/dangling", "/x"]).await.is(1, &["cannot read t/dangling: No such file"]);
-    desk.run(&["put", "t/socket", "/x"]).await.is(1, &["cannot read t/socket: it is a socket"]);
-    desk.run(&["put", "t", "/x"]).await.is(2, &["use -r"]);
+    desk.run(&["put", "t/dangling", "/x"]).await.assert_exit(1, &["cannot read t/dangling: No such file"]);
+    desk.run(&["put", "t/socket", "/x"]).await.assert_exit(1, &["cannot read t/socket: it is a socket"]);
+    desk.run(&["put", "t", "/x"]).await.assert_exit(2, &["use -r"]);
 
-    let ended = desk.run(&["put", "-r", "t", "/t"]).await;
-    ended.is(0, &["skipped t/link: it is a link", "skipped t/pipe: it is a pipe", "skipped t/socket"]);
+    let result = desk.run(&["put", "-r", "t", "/t"]).await;
+    result.assert_exit(0, &["skipped t/link: it is a link", "skipped t/pipe: it is a pipe", "skipped t/socket"]);
     let listed = desk.cluster.get(0, "/list?path=/t").await.1;
     let mut names: Vec<&str> =
         listed["files"].as_array().expect("files").iter().filter_map(|stat| stat["path"].as_str()).collect();
@@ -162,14 +164,14 @@ async fn links_holes_and_second_names_are_stored_as_files() {
     let sparse = fs::File::create(desk.at("sparse")).expect("made");
     sparse.set_len(5 << 20).expect("set");
     sparse.write_all_at(b"end", (5 << 20) - 3).expect("written");
-    desk.run(&["put", "sparse", "/sparse"]).await.is(0, &[]);
-    desk.run(&["get", "/sparse", "full"]).await.is(0, &[]);
+    desk.run(&["put", "sparse", "/sparse"]).await.assert_exit(0, &[]);
+    desk.run(&["get", "/sparse", "full"]).await.assert_exit(0, &[]);
     assert!(desk.read("full") == desk.read("sparse") && desk.read("full").len() == 5 << 20);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_may_not_be_read_is_told_and_the_rest_stored() {
-    let desk = Desk::new().await;
+async fn unreadable_files_are_reported_and_the_rest_stored() {
+    let desk = Workstation::new().await;
     desk.write("t/open", "bytes");
     let shut = desk.write("t/shut", "bytes");
     fs::set_permissions(&shut, fs::Permissions::from_mode(0o000)).expect("set");
@@ -182,15 +184,15 @@ async fn what_may_not_be_read_is_told_and_the_rest_stored() {
         command.uid(65534).gid(65534);
     }
     command.args(["put", "-r", "t", "/t"]);
-    finish(command).await.is(1, &["cannot read t/shut: Permission denied", "1 item failed"]);
+    finish(command).await.assert_exit(1, &["cannot read t/shut: Permission denied", "1 item failed"]);
     assert!(desk.is_stored("/t/open").await && !desk.is_stored("/t/shut").await);
 }
 
 /// Starts a proxy to `node` that flips one bit of the client's data. It blocks `GET /cluster`, so that the client
 /// cannot bypass it.
-async fn damaging(node: &str) -> String {
+async fn corrupting_proxy(node: &str) -> String {
     /// An offset in the connection that falls within the uploaded body.
-    const AT: usize = 200_000;
+    const CORRUPT_OFFSET: usize = 200_000;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let node = node.trim_start_matches("http://").to_owned();
@@ -199,15 +201,15 @@ async fn damaging(node: &str) -> String {
             let node = node.clone();
             tokio::spawn(async move {
                 let server = TcpStream::connect(node).await.expect("the node is there");
-                let ((mut from, mut back), (mut answers, mut to)) = (client.into_split(), server.into_split());
-                let answering = tokio::spawn(async move { drop(tokio::io::copy(&mut answers, &mut back).await) });
+                let ((mut from, mut back), (mut responses, mut to)) = (client.into_split(), server.into_split());
+                let relay = tokio::spawn(async move { drop(tokio::io::copy(&mut responses, &mut back).await) });
                 let (mut passed, mut bytes) = (0, vec![0; 64 * 1024]);
                 while let Ok(read @ 1..) = from.read(&mut bytes).await {
                     if bytes[..read].starts_with(b"GET /cluster ") {
-                        return answering.abort();
+                        return relay.abort();
                     }
-                    if (passed..passed + read).contains(&AT) {
-                        bytes[AT - passed] ^= 1;
+                    if (passed..passed + read).contains(&CORRUPT_OFFSET) {
+                        bytes[CORRUPT_OFFSET - passed] ^= 1;
                     }
                     passed += read;
                     if to.write_all(&bytes[..read]).await.is_err() {
@@ -221,14 +223,14 @@ async fn damaging(node: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_damaged_on_its_way_is_noticed() {
-    let desk = Desk::new().await;
-    let url = damaging(desk.cluster.url(0)).await;
+async fn detects_corruption_in_transit() {
+    let desk = Workstation::new().await;
+    let url = corrupting_proxy(desk.cluster.url(0)).await;
     desk.write("content", noise(1 << 20));
     for put in [&["put", "content", "/a"][..], &["put", "/dev/stdin", "/a"]] {
         let mut command = desk.ringmaster(put);
         command.env("RINGMASTER_URL", &url).stdin(fs::File::open(desk.at("content")).expect("there"));
-        finish(command).await.is(1, &["does not match the declared checksum", "hint: try again"]);
+        finish(command).await.assert_exit(1, &["does not match the declared checksum", "hint: try again"]);
         assert!(!desk.is_stored("/a").await, "nothing is stored");
     }
     // A file above the size up to which the CLI reads files twice.
@@ -236,16 +238,16 @@ async fn what_is_damaged_on_its_way_is_noticed() {
     large.set_len((64 << 20) + 1).expect("set");
     let mut command = desk.ringmaster(&["put", "large", "/large"]);
     command.env("RINGMASTER_URL", &url);
-    finish(command).await.is(1, &["differs from the data sent", "upload it again as a new version"]);
-    desk.run(&["put", "--update", "large", "/large"]).await.is(0, &[]);
+    finish(command).await.assert_exit(1, &["differs from the data sent", "upload it again as a new version"]);
+    desk.run(&["put", "--update", "large", "/large"]).await.assert_exit(0, &[]);
     let stat: Value = desk.cluster.get(0, "/stat?path=/large").await.1;
     assert_eq!(stat["version"], 2);
 }
 
 /// `script` gives the command a terminal.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_terminal_shows_how_far_a_large_file_is() {
-    let desk = Desk::new().await;
+async fn terminal_shows_progress_for_large_files() {
+    let desk = Workstation::new().await;
     let large = desk.write("large", noise(40 << 20));
     let url = desk.cluster.url(0);
     let run = |terminal: bool, words: &str| {

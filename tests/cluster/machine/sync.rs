@@ -2,31 +2,31 @@
 
 use std::fs;
 
-use super::{Desk, is_pipe};
+use super::{Workstation, is_pipe};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_file_is_neither_sent_nor_deleted() {
-    let desk = Desk::new().await;
+async fn special_files_are_neither_sent_nor_deleted() {
+    let desk = Workstation::new().await;
     desk.write("t/a", "bytes");
     desk.write("secret/b", "bytes");
     desk.write("t/.ringmaster-x.part", "of a run that was killed");
     desk.link("t/link", "a");
     desk.link("t/out", desk.at("secret"));
     desk.pipe("t/pipe");
-    let ended = desk.run(&["sync", "t", ":/t"]).await;
-    ended.is(0, &["skipped t/link: it is a link", "skipped t/out", "skipped t/pipe: it is a pipe"]);
-    assert_eq!(String::from_utf8_lossy(&ended.out), "sent a\nsent 1 file (5 B), 0 unchanged, deleted 0\n");
+    let result = desk.run(&["sync", "t", ":/t"]).await;
+    result.assert_exit(0, &["skipped t/link: it is a link", "skipped t/out", "skipped t/pipe: it is a pipe"]);
+    assert_eq!(String::from_utf8_lossy(&result.out), "sent a\nsent 1 file (5 B), 0 unchanged, deleted 0\n");
 
     // These entries are not in the cluster, but `--delete` leaves them.
-    let ended = desk.run(&["sync", ":/t", "t", "--delete"]).await;
-    ended.is(0, &["not deleting t/link", "not deleting t/out", "not deleting t/pipe"]);
+    let result = desk.run(&["sync", ":/t", "t", "--delete"]).await;
+    result.assert_exit(0, &["not deleting t/link", "not deleting t/out", "not deleting t/pipe"]);
     assert!(is_pipe(&desk.at("t/pipe")) && desk.at("secret/b").exists());
-    desk.is_tidy();
+    desk.assert_no_temp_files();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_written_through_what_is_no_file() {
-    let desk = Desk::new().await;
+async fn never_writes_through_links_or_special_files() {
+    let desk = Workstation::new().await;
     for path in ["/t/a", "/t/d/b", "/t/c"] {
         desk.store(path, "new").await;
     }
@@ -35,15 +35,15 @@ async fn nothing_is_written_through_what_is_no_file() {
     fs::create_dir(desk.at("t")).expect("made");
     desk.link("t/a", desk.at("mine"));
     desk.link("t/d", desk.at("elsewhere"));
-    let ended = desk.run(&["sync", ":/t", "t", "--delete"]).await;
-    ended.is(1, &["to t/a, which is a link", "to t/d, which is a link", "nothing was deleted"]);
+    let result = desk.run(&["sync", ":/t", "t", "--delete"]).await;
+    result.assert_exit(1, &["to t/a, which is a link", "to t/d, which is a link", "nothing was deleted"]);
     assert_eq!(
         (desk.read("mine"), desk.read("elsewhere/b"), desk.read("t/c")),
         (b"mine".into(), b"mine".into(), b"new".into())
     );
     // A link given as the argument is followed.
     desk.link("named", "elsewhere");
-    desk.run(&["sync", ":/t/d", "named"]).await.is(0, &[]);
+    desk.run(&["sync", ":/t/d", "named"]).await.assert_exit(0, &[]);
     assert_eq!(desk.read("elsewhere/b"), b"new");
-    desk.is_tidy();
+    desk.assert_no_temp_files();
 }

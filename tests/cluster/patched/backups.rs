@@ -5,11 +5,11 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::model::{Model, expect_no_leak, patch, post, read_range};
-use crate::backup::{back_up, restore, run, text, unused, verify, write};
-use crate::upheaval::expect_clean;
+use super::model::{ModelFile, expect_no_leak, patch, post, read_range};
+use crate::backup::{back_up, empty_cluster, restore, run, text, verify, write};
+use crate::leader_kills::expect_clean;
 use ringmaster_harness::{Cluster, files_below, noise};
-use ringmaster_protocol::fs::Edit;
+use ringmaster_protocol::fs::EditParams;
 
 const FAR: usize = 1 << 30;
 
@@ -20,7 +20,7 @@ fn remove_blob(dir: &Path, bytes: &[u8]) {
 }
 
 async fn restored(dir: &Path, options: &[&str]) -> (Cluster, Value) {
-    let mut new = unused(1, 2).await;
+    let mut new = empty_cluster(1, 2).await;
     let args = [&["restore", text(dir), "--config", text(&new.nodes[0].config)], options].concat();
     let done = run(new.url(0), "none", &args).await;
     assert_eq!(done.code, Some(0), "{}", done.err);
@@ -35,30 +35,30 @@ async fn a_restore_keeps_versions_and_holes_and_leaves_out_drafts_dead_trees_and
     post(&old, "/admin/policy", json!({"versions_keep": 10})).await;
     // Compaction must not replace the blobs that this test removes.
     post(&old, "/admin/safe-mode", json!({"on": true})).await;
-    let mut deep = Model::create(&old, "/d/deep", noise(1, 100_000)).await;
+    let mut deep = ModelFile::create(&old, "/d/deep", noise(1, 100_000)).await;
     deep.write(&old, 1, 0, b"only a dead tree has this").await;
     deep.write(&old, 1, 0, &noise(2, 30)).await;
     for at in 1..30 {
         deep.scatter(&old, at * 2000).await;
     }
     post(&old, "/copy", json!({"path": deep.path, "to": "/d/copy"})).await;
-    let copy = Model { path: "/d/copy", ..deep.clone() };
+    let copy = ModelFile { path: "/d/copy", ..deep.clone() };
     deep.write(&old, 2, 30_000, b"in the current version").await;
 
-    let mut versioned = Model::create(&old, "/d/versioned", noise(3, 5000)).await;
+    let mut versioned = ModelFile::create(&old, "/d/versioned", noise(3, 5000)).await;
     let mut versions = Vec::new();
     for bytes in [&b"first"[..], b"in an old version", b"a longer one overwrites it"] {
         let name = format!("{}&version={}", versioned.path, versioned.stat(&old).await["version"]);
         versions.push((name, versioned.bytes.clone()));
         versioned.write(&old, 0, 100, bytes).await;
     }
-    let mut emptied = Model::create(&old, "/d/emptied", noise(4, 10)).await;
+    let mut emptied = ModelFile::create(&old, "/d/emptied", noise(4, 10)).await;
     emptied.truncate(&old, 0).await;
     write(&old, "/d/sparse", Vec::new()).await;
     patch(&old, "/d/sparse", &format!("offset={FAR}"), b"end").await;
     let (client, file_id) = (old.client(), deep.stat(&old).await["file_id"].as_u64().expect("an id"));
     let draft = client.open_draft(file_id, false).await.expect("a draft");
-    let append = Edit { append: true, ..Edit::default() };
+    let append = EditParams { append: true, ..EditParams::default() };
     client.patch_draft(draft.id, &append, "only a draft has this".into()).await.expect("a patch");
 
     let dir = old.dir.path().join("backup");

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde_json::{Value, json};
 
 use crate::backup::write;
-use ringmaster_harness::dice::Dice;
+use ringmaster_harness::rng::TestRng;
 use ringmaster_harness::{Cluster, noise, sha256, until};
 
 #[derive(Clone)]
-pub(super) struct Model {
+pub(super) struct ModelFile {
     pub(super) path: &'static str,
     pub(super) bytes: Vec<u8>,
 }
@@ -39,7 +39,7 @@ pub(super) async fn read_range(cluster: &Cluster, node: usize, path: &str, range
     response.and_then(reqwest::Response::error_for_status).expect("a range").bytes().await.expect("its bytes").to_vec()
 }
 
-impl Model {
+impl ModelFile {
     pub(super) async fn create(cluster: &Cluster, path: &'static str, bytes: Vec<u8>) -> Self {
         write(cluster, path, bytes.clone()).await;
         Self { path, bytes }
@@ -67,13 +67,13 @@ impl Model {
         patch(cluster, self.path, &format!("writes={}&writer=1", ranges.join(",")), &bytes).await;
     }
 
-    pub(super) async fn patch_randomly(&mut self, cluster: &Cluster, dice: &mut Dice) {
-        let (size, most) = (self.bytes.len(), [10, 5000, 5000, 200_000][dice.pick(4)]);
-        let (offset, length) = (dice.pick(size), 1 + dice.pick(most));
+    pub(super) async fn patch_randomly(&mut self, cluster: &Cluster, dice: &mut TestRng) {
+        let (size, max_length) = (self.bytes.len(), [10, 5000, 5000, 200_000][dice.pick(4)]);
+        let (offset, length) = (dice.pick(size), 1 + dice.pick(max_length));
         let bytes = noise(dice.below(u64::MAX), length);
         match dice.pick(10) {
             0 => self.truncate(cluster, size - size / 50 + dice.pick(size / 25)).await,
-            1 => self.write(cluster, 1, size + dice.pick(most), &bytes).await,
+            1 => self.write(cluster, 1, size + dice.pick(max_length), &bytes).await,
             2 => {
                 patch(cluster, self.path, &format!("holes={offset}:{length}"), &[]).await;
                 self.bytes[offset..size.min(offset + length)].fill(0);
@@ -100,7 +100,7 @@ impl Model {
 }
 
 pub(super) async fn post(cluster: &Cluster, call: &str, body: Value) -> Value {
-    let (status, response) = cluster.insist(&cluster.admin, 0, call, &body).await;
+    let (status, response) = cluster.post_with_retry(&cluster.admin, 0, call, &body).await;
     assert!((200..300).contains(&status), "{call}: {response}");
     response
 }

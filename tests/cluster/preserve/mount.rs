@@ -77,10 +77,10 @@ async fn fstab_and_systemd_continue_once_it_is_mounted() {
     systemd.set_read_timeout(Some(DEADLINE)).expect("set");
     let mut command = prepared_command(cluster, &["mount", "-q", "/a", "m", "--key-file=key", "--cache-dir=cache2"]);
     let mut mount = command.current_dir(cluster.dir.path()).env("NOTIFY_SOCKET", path).spawn().expect("it starts");
-    assert_eq!(crate::services::heard(&systemd), "READY=1");
+    assert_eq!(crate::services::next_notification(&systemd), "READY=1");
     sh(cluster, "echo more >> m/file");
     kill_process(Pid::from_child(&mount), Signal::TERM).expect("it runs");
-    assert_eq!(crate::services::heard(&systemd), "STOPPING=1");
+    assert_eq!(crate::services::next_notification(&systemd), "STOPPING=1");
     assert_eq!(mount.wait().expect("it ends").code(), Some(0));
     assert_eq!(sh(cluster, "ls m"), "");
     assert_eq!(run(cluster, "cat /a/file", 0), "stored\nmore\n");

@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use ringmaster_harness::{Port, files_below, until};
 use tempfile::TempDir;
 
-use super::manifest::{Fixture, Server};
+use super::manifest::{Fixture, FixtureServer};
 use crate::release::{Release, read, ringmaster};
 
 /// Keeps a busy machine from causing an election, which would leave the outcome of a replayed write unknown.
@@ -19,7 +19,7 @@ pub(super) struct Deployment {
     folder: TempDir,
     /// The replacement for each port in the fixture.
     ports: BTreeMap<u16, Port>,
-    servers: Vec<Server>,
+    servers: Vec<FixtureServer>,
     running: Vec<Child>,
 }
 
@@ -58,7 +58,7 @@ impl Deployment {
 
     /// The subcommand and the metrics URL of each server.
     pub(super) fn metrics_urls(&self) -> Vec<(&str, String)> {
-        let url = |server: &Server| format!("{}/metrics", self.ports[&server.metrics_port].url());
+        let url = |server: &FixtureServer| format!("{}/metrics", self.ports[&server.metrics_port].url());
         self.servers.iter().map(|server| (server.arguments[0].as_str(), url(server))).collect()
     }
 
@@ -96,7 +96,7 @@ impl Deployment {
         }
     }
 
-    fn log(&self, server: &Server) -> PathBuf {
+    fn log(&self, server: &FixtureServer) -> PathBuf {
         self.folder().join(format!("{}.out", server.name))
     }
 }

@@ -1,8 +1,8 @@
 //! The data of release 279eb89, which `ringmaster upgrade` converts. `scripts/lib/freeze/legacy.py` wrote the fixtures.
 //!
 //! In the cluster, the first node was killed as leader with two uncommitted entries: carol's `mkdir /pending` and her
-//! deletion of `/doomed`. The second one has lost its recent state as in a power failure, so about half of the acknowledged
-//! changes are only in its log. The third one was stopped before those changes.
+//! deletion of `/doomed`. The second one has lost its recent state as in a power failure, so about half of the
+//! acknowledged changes are only in its log. The third one was stopped before those changes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::deployment::Deployment;
-use super::manifest::{Check, Fixture};
+use super::manifest::{Fixture, RecordedRequest};
 use super::replay::Session;
 use super::{stop_at_one_log_index, verify};
 use crate::release::{Release, output, read, ringmaster};
@@ -45,9 +45,9 @@ fn digests(folder: &Path) -> BTreeMap<PathBuf, String> {
 
 /// Runs a command that must fail and returns its error message.
 fn refusal(command: &mut Command) -> String {
-    let ended = command.output().expect("the binary starts");
-    assert!(!ended.status.success(), "{command:?} succeeded");
-    String::from_utf8_lossy(&ended.stderr).into_owned()
+    let result = command.output().expect("the binary starts");
+    assert!(!result.status.success(), "{command:?} succeeded");
+    String::from_utf8_lossy(&result.stderr).into_owned()
 }
 
 fn upgrade_all(folder: &Path) {
@@ -96,7 +96,7 @@ async fn upgraded_cluster_serves_its_data(late: &str, commits_the_last_entries: 
     let (pending, doomed) = if commits_the_last_entries { (200, 404) } else { (404, 200) };
     let checks = [("/stat?path=/pending", pending), ("/read?path=/doomed/sub/e.txt", doomed)].map(|(path, status)| {
         let check = json!({"method": "GET", "path": path, "user": "carol", "expect": {"status": status}});
-        serde_json::from_value::<Check>(check).expect("a check")
+        serde_json::from_value::<RecordedRequest>(check).expect("a check")
     });
     session.replay(&release, &checks).await;
     until("the file that had one copy is repaired", async || {

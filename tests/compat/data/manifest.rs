@@ -16,7 +16,7 @@ pub(super) struct Manifest {
     pub(super) backup: Fixture,
     /// A recovered cluster with four disks, and its index-only backup. Release 33ec411 has none of these features.
     pub(super) recovered: Option<Fixture>,
-    pub(super) credentials: Credentials,
+    pub(super) credentials: SavedLogins,
 }
 
 impl Manifest {
@@ -31,13 +31,13 @@ pub(super) struct Fixture {
     #[serde(default)]
     pub(super) ports: Vec<u16>,
     #[serde(default)]
-    pub(super) servers: Vec<Server>,
-    pub(super) crash: Option<Crash>,
-    pub(super) checks: Vec<Check>,
+    pub(super) servers: Vec<FixtureServer>,
+    pub(super) crash: Option<CrashPosition>,
+    pub(super) checks: Vec<RecordedRequest>,
 }
 
 #[derive(Clone, Deserialize)]
-pub(super) struct Server {
+pub(super) struct FixtureServer {
     pub(super) name: String,
     pub(super) arguments: Vec<String>,
     /// The HTTP port; 0 for a file server.
@@ -47,14 +47,14 @@ pub(super) struct Server {
 
 /// The position of the first directory node in the Raft log when it was killed.
 #[derive(Deserialize)]
-pub(super) struct Crash {
+pub(super) struct CrashPosition {
     pub(super) applied_index: u64,
     pub(super) last_log_index: u64,
 }
 
 /// The logins in the credentials file.
 #[derive(Deserialize)]
-pub(super) struct Credentials {
+pub(super) struct SavedLogins {
     pub(super) default_user: String,
     pub(super) profile: String,
     pub(super) profile_user: String,
@@ -63,7 +63,7 @@ pub(super) struct Credentials {
 /// One HTTP request. Checks run in order, because some change the state.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Check {
+pub(super) struct RecordedRequest {
     pub(super) method: String,
     pub(super) path: String,
     /// The account to log in with.

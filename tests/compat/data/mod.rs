@@ -17,7 +17,7 @@ use ringmaster_harness::{Cluster, Setup, until};
 use serde_json::Value;
 
 use self::deployment::Deployment;
-use self::manifest::{Credentials, Manifest};
+use self::manifest::{Manifest, SavedLogins};
 use self::replay::Session;
 use crate::interfaces::metrics;
 use crate::release::{Release, output, ringmaster};
@@ -95,7 +95,7 @@ async fn stop_at_one_log_index(cluster: &mut Deployment, session: &mut Session<'
     panic!("the nodes never stopped at the same log index");
 }
 
-fn saved_logins_work(release: &Release, cluster: &Deployment, expected: &Credentials) {
+fn saved_logins_work(release: &Release, cluster: &Deployment, expected: &SavedLogins) {
     let home = release.unpack("credentials");
     cluster.rewrite_ports(home.path());
     let url = cluster.url("directory-1");

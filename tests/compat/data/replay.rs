@@ -6,7 +6,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use ringmaster_harness::{DEADLINE, sha256, until};
 use serde_json::{Value, json};
 
-use super::manifest::Check;
+use super::manifest::RecordedRequest;
 use crate::release::Release;
 
 /// Requests to one directory node, with a login for each user on first use.
@@ -44,7 +44,7 @@ impl<'a> Session<'a> {
     }
 
     /// Runs all checks and fails with a list of the differences.
-    pub(super) async fn replay(&mut self, release: &Release, checks: &[Check]) {
+    pub(super) async fn replay(&mut self, release: &Release, checks: &[RecordedRequest]) {
         assert!(!checks.is_empty(), "the manifest has no checks");
         let mut found = Vec::new();
         for check in checks {
@@ -57,7 +57,7 @@ impl<'a> Session<'a> {
     }
 
     /// The response in the form of a recorded request's `expect` field.
-    async fn respond(&mut self, check: &Check) -> Value {
+    async fn respond(&mut self, check: &RecordedRequest) -> Value {
         let method = check.method.parse().expect("an HTTP method");
         let mut request = self.request(method, &check.path, check.user.as_deref()).await;
         request = check.headers.iter().fold(request, |request, (name, value)| request.header(name, value));

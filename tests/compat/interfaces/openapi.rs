@@ -16,7 +16,7 @@ enum Direction {
     Response,
 }
 
-struct Walker<'a> {
+struct OpenApiWalker<'a> {
     document: &'a Value,
     contract: Contract,
     /// The schemas being visited, which ends the recursion of a schema that contains itself.
@@ -24,7 +24,7 @@ struct Walker<'a> {
 }
 
 fn contract(document: &Value) -> Contract {
-    let mut walker = Walker { document, contract: Contract::default(), ancestors: Vec::new() };
+    let mut walker = OpenApiWalker { document, contract: Contract::default(), ancestors: Vec::new() };
     for (path, item) in fields(&document["paths"]) {
         for (method, operation) in fields(item).filter(|(method, _)| METHODS.contains(&method.as_str())) {
             walker.operation(&format!("{} {path}", method.to_uppercase()), operation, &item["parameters"]);
@@ -37,7 +37,7 @@ fn elements(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().into_iter().flatten()
 }
 
-impl<'a> Walker<'a> {
+impl<'a> OpenApiWalker<'a> {
     fn resolve(&self, value: &'a Value) -> &'a Value {
         match value["$ref"].as_str() {
             Some(reference) => self.resolve(self.document.pointer(&reference[1..]).expect("a local reference")),

@@ -1,7 +1,7 @@
 //! Checks that `docs/openapi.json` and `docs/use/http-api.md` list exactly the code's routes and error codes, and that
 //! the schemas match its types.
 
-mod reading;
+mod parsing;
 mod requests;
 mod schema;
 mod shapes;
@@ -13,25 +13,25 @@ use ringmaster::protocol::problem::Code;
 use ringmaster_protocol::changes::CURSOR_EXPIRED;
 use serde_json::Value;
 
-use reading::{Call, document, operations, page, source};
-use schema::{Shapes, texts};
+use parsing::{Route, document, operations, page, source};
+use schema::{SchemaChecker, texts};
 
 /// Routes that only file servers call. They are in the manual, but not in the OpenAPI document.
-const OF_FILE_SERVERS: [&str; 5] = ["/join", "/register", "/heartbeat", "/inventory", "/inventory/sum"];
+const FILE_SERVER_CALLS: [&str; 5] = ["/join", "/register", "/heartbeat", "/inventory", "/inventory/sum"];
 
 /// The routes of a directory node, without HEAD, which accompanies every GET.
-fn routed() -> BTreeSet<Call> {
+fn routed() -> BTreeSet<Route> {
     let calls = doors::http::calls().into_iter().chain(doors::members::calls());
     calls
-        .flat_map(|(path, allow)| allow.split(", ").map(|method| Call::new(method, path)).collect::<Vec<_>>())
+        .flat_map(|(path, allow)| allow.split(", ").map(|method| Route::new(method, path)).collect::<Vec<_>>())
         .filter(|call| call.method != "HEAD")
         .collect()
 }
 
 #[track_caller]
-fn same<T: Ord + std::fmt::Debug>(what: &str, told: &BTreeSet<T>, real: &BTreeSet<T>) {
-    let missing: Vec<_> = real.difference(told).collect();
-    let wrong: Vec<_> = told.difference(real).collect();
+fn assert_same<T: Ord + std::fmt::Debug>(what: &str, in_docs: &BTreeSet<T>, real: &BTreeSet<T>) {
+    let missing: Vec<_> = real.difference(in_docs).collect();
+    let wrong: Vec<_> = in_docs.difference(real).collect();
     assert!(
         missing.is_empty() && wrong.is_empty(),
         "{what} lacks {missing:#?}, and has {wrong:#?}, which are not there"
@@ -39,62 +39,63 @@ fn same<T: Ord + std::fmt::Debug>(what: &str, told: &BTreeSet<T>, real: &BTreeSe
 }
 
 #[test]
-fn the_document_has_every_call_and_no_other() {
+fn openapi_lists_exactly_the_routes() {
     let document = document();
-    let documented: Vec<Call> = operations(&document).into_iter().map(|(call, _)| call).collect();
-    let heads: Vec<&Call> = documented.iter().filter(|call| call.method == "HEAD").collect();
-    let own = [&Call::new("HEAD", "/read"), &Call::new("HEAD", "/uploads/{upload_id}")];
+    let documented: Vec<Route> = operations(&document).into_iter().map(|(call, _)| call).collect();
+    let heads: Vec<&Route> = documented.iter().filter(|call| call.method == "HEAD").collect();
+    let own = [&Route::new("HEAD", "/read"), &Route::new("HEAD", "/uploads/{upload_id}")];
     assert_eq!(heads, own, "of HEAD only what says something of its own is told");
-    let told = documented.iter().filter(|call| call.method != "HEAD").cloned().collect();
-    let real = routed().into_iter().filter(|call| !OF_FILE_SERVERS.contains(&call.path.as_str())).collect();
-    same("docs/openapi.json", &told, &real);
+    let in_docs = documented.iter().filter(|call| call.method != "HEAD").cloned().collect();
+    let real = routed().into_iter().filter(|call| !FILE_SERVER_CALLS.contains(&call.path.as_str())).collect();
+    assert_same("docs/openapi.json", &in_docs, &real);
 }
 
 #[test]
-fn the_page_has_every_call_and_no_other() {
+fn manual_lists_exactly_the_routes() {
     let rows = page();
-    let told = |row: &&reading::Row, whose: &str| row.whose == whose && row.call.method != "HEAD";
-    let of = |whose: &str| rows.iter().filter(|row| told(row, whose)).map(|row| row.call.clone()).collect();
-    same("docs/use/http-api.md", &of("directory node"), &routed());
-    let inner = rows.iter().filter(|row| row.is_internal && row.whose == "directory node");
+    let is_served_by =
+        |row: &&parsing::DocumentedRoute, service: &str| row.service == service && row.call.method != "HEAD";
+    let of = |service: &str| rows.iter().filter(|row| is_served_by(row, service)).map(|row| row.call.clone()).collect();
+    assert_same("docs/use/http-api.md", &of("directory node"), &routed());
+    let inner = rows.iter().filter(|row| row.is_internal && row.service == "directory node");
     let inner: BTreeSet<&str> = inner.map(|row| row.call.path.as_str()).collect();
-    assert_eq!(inner, BTreeSet::from(OF_FILE_SERVERS), "of the calls between the parts of a cluster");
+    assert_eq!(inner, BTreeSet::from(FILE_SERVER_CALLS), "of the calls between the parts of a cluster");
 
     // A file server's routes are read from its router's source.
     let mut real = BTreeSet::new();
     let router = source("src/fileserver/http/mod.rs");
     for route in router.split(".route(\"").skip(1) {
         let (path, rest) = route.split_once('"').expect("a path ends");
-        let answers = rest.lines().next().unwrap_or_default();
+        let responses = rest.lines().next().unwrap_or_default();
         for method in ["get", "post", "put", "delete"] {
-            if answers.contains(&format!("{method}(")) {
-                real.insert(Call::new(method, path));
+            if responses.contains(&format!("{method}(")) {
+                real.insert(Route::new(method, path));
             }
         }
     }
-    same("docs/use/http-api.md, of a file server's calls,", &of("file server"), &real);
+    assert_same("docs/use/http-api.md, of a file server's calls,", &of("file server"), &real);
 }
 
 #[test]
-fn page_and_document_agree_on_who_may_call_and_under_a_key() {
+fn manual_and_openapi_agree_on_access_and_idempotency() {
     let document = document();
-    let operations: BTreeMap<Call, &Value> = operations(&document).into_iter().collect();
+    let operations: BTreeMap<Route, &Value> = operations(&document).into_iter().collect();
     let mut wrong = Vec::new();
     for row in page().iter().filter(|row| !row.is_internal) {
         let Some(operation) = operations.get(&row.call) else { continue };
         let scheme = operation["security"][0].as_object().and_then(|scheme| scheme.keys().next().cloned());
-        let expected = match row.who.as_str() {
+        let expected = match row.callers.as_str() {
             "anyone" => None,
             "lock service" => Some("lockService"),
             "operator" => Some("operator"),
             _ => Some("login"),
         };
         if scheme.as_deref() != expected {
-            wrong.push(format!("{:?}: {:?} on the page, {scheme:?} in the document", row.call, row.who));
+            wrong.push(format!("{:?}: {:?} on the page, {scheme:?} in the document", row.call, row.callers));
         }
         let refused = operation["responses"]["403"]["description"].as_str().unwrap_or_default();
-        if (row.who == "admin") != refused.contains("not an admin") {
-            wrong.push(format!("{:?}: {:?} on the page, and 403 is {refused:?}", row.call, row.who));
+        if (row.callers == "admin") != refused.contains("not an admin") {
+            wrong.push(format!("{:?}: {:?} on the page, and 403 is {refused:?}", row.call, row.callers));
         }
         let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
         let takes_key =
@@ -111,7 +112,7 @@ fn page_and_document_agree_on_who_may_call_and_under_a_key() {
 }
 
 #[test]
-fn every_error_code_is_told_and_no_other() {
+fn documents_exactly_the_error_codes() {
     let document = document();
     // `Code` is exhaustive in a release, so later codes are constants.
     let codes: Vec<_> =
@@ -123,12 +124,12 @@ fn every_error_code_is_told_and_no_other() {
     let rows = source("docs/use/http-api.md");
     let rows = rows.split_once("\n## Errors\n").expect("the page has the errors").1;
     let rows = rows.split("\n## ").next().expect("a part");
-    let told: Vec<(String, u16)> = reading::cells(rows)
+    let in_docs: Vec<(String, u16)> = parsing::cells(rows)
         .into_iter()
         .filter_map(|row| Some((row[0].strip_prefix('`')?.strip_suffix('`')?.to_owned(), row[1].parse().ok()?)))
         .collect();
     let real: Vec<(String, u16)> = codes.iter().map(|(code, status)| ((*code).to_owned(), *status)).collect();
-    assert_eq!(told, real, "docs/use/http-api.md, the table of the errors");
+    assert_eq!(in_docs, real, "docs/use/http-api.md, the table of the errors");
 
     let mut used = BTreeSet::new();
     for (call, operation) in operations(&document) {
@@ -149,11 +150,11 @@ fn every_error_code_is_told_and_no_other() {
             }
         }
     }
-    same("docs/openapi.json, of the codes,", &used, &known.into_iter().collect());
+    assert_same("docs/openapi.json, of the codes,", &used, &known.into_iter().collect());
 }
 
 #[test]
-fn the_document_is_whole() {
+fn openapi_references_and_examples_are_valid() {
     let document = document();
     let mut references = BTreeSet::new();
     schema::references(&document, &mut references);
@@ -173,16 +174,16 @@ fn the_document_is_whole() {
         assert!(operation["summary"].as_str().is_some_and(|text| !text.is_empty()), "{call:?}: what does it do?");
         let name = operation["operationId"].as_str().unwrap_or_else(|| panic!("{call:?} has no operationId"));
         assert!(names.insert(name.to_owned()), "{name} is there twice");
-        let answers = operation["responses"].as_object().unwrap_or_else(|| panic!("{call:?} has no answers"));
-        assert!(answers.keys().any(|status| status.starts_with(['2', '3'])), "{call:?}: how does it end well?");
+        let responses = operation["responses"].as_object().unwrap_or_else(|| panic!("{call:?} has no answers"));
+        assert!(responses.keys().any(|status| status.starts_with(['2', '3'])), "{call:?}: how does it end well?");
         for scheme in operation["security"].as_array().expect("it says who may") {
             assert!(scheme.as_object().expect("a scheme").keys().all(|name| schemes.get(name).is_some()), "{call:?}");
-            assert!(answers.contains_key("401"), "{call:?}: not everybody may");
+            assert!(responses.contains_key("401"), "{call:?}: not everybody may");
         }
         // Each example must match its request schema.
         let body = &operation["requestBody"]["content"]["application/json"];
         if !body.is_null() {
-            let problems = schema::misfits(&document, &body["schema"], &body["example"], "example");
+            let problems = schema::schema_errors(&document, &body["schema"], &body["example"], "example");
             assert!(problems.is_empty(), "{call:?}: {}", problems.join("\n"));
         }
     }
@@ -190,9 +191,9 @@ fn the_document_is_whole() {
 }
 
 #[test]
-fn the_shapes_are_those_of_the_program() {
+fn schemas_match_the_rust_types() {
     let document = document();
-    let mut shapes = Shapes::new(&document);
+    let mut shapes = SchemaChecker::new(&document);
     requests::check(&mut shapes);
     shapes::check(&mut shapes);
     shapes.finish();

@@ -5,7 +5,7 @@ use ringmaster::protocol::{
     accounts, admin, api, groups, keys, properties, restore, retention, sharing, uploads, versions,
 };
 
-use super::schema::Shapes;
+use super::schema::SchemaChecker;
 
 fn some(text: &str) -> Option<String> {
     Some(text.to_owned())
@@ -15,9 +15,9 @@ fn file() -> api::FileName {
     api::FileName { file_id: Some(2), path: some("/a"), owner: some("ann") }
 }
 
-pub(crate) fn check(shapes: &mut Shapes<'_>) {
+pub(crate) fn check(shapes: &mut SchemaChecker<'_>) {
     let username = "ann".to_owned();
-    of_accounts(shapes);
+    check_accounts(shapes);
     shapes.request("Mkdir", &api::Mkdir { path: "/a".to_owned(), owner: some("ann") });
     shapes.request(
         "Move",
@@ -42,20 +42,20 @@ pub(crate) fn check(shapes: &mut Shapes<'_>) {
     shapes.request("Unlock", &api::Unlock { lock_token: some("1.00") });
     let mode = api::AccessMode::Read;
     shapes.request("AccessRequest", &api::AccessRequest { user_id: 1, file_id: 2, mode, lock_token: some("1.00") });
-    shapes.words::<sharing::SharePermission>("SharePermission");
-    shapes.words::<api::AccessMode>("AccessMode");
+    shapes.variants::<sharing::SharePermission>("SharePermission");
+    shapes.variants::<api::AccessMode>("AccessMode");
     for (path, method) in
         [("/stat", "get"), ("/retention", "get"), ("/properties", "get"), ("/update", "put"), ("/update", "post")]
     {
         shapes.query(path, method, &file());
     }
-    of_versions(shapes);
-    of_uploads(shapes);
-    of_admins(shapes);
-    of_restores(shapes);
+    check_versions(shapes);
+    check_uploads(shapes);
+    check_admin(shapes);
+    check_restores(shapes);
 }
 
-fn of_accounts(shapes: &mut Shapes<'_>) {
+fn check_accounts(shapes: &mut SchemaChecker<'_>) {
     let (username, password) = ("ann".to_owned(), "12345678".to_owned());
     let (setup_code, invite) = (some("ABCDE"), some("abcde"));
     let new_password = some("87654321");
@@ -82,7 +82,7 @@ fn of_accounts(shapes: &mut Shapes<'_>) {
     shapes.request("SetGroupMember", &groups::SetGroupMember { group: of, username: who, manager: true });
     shapes.request("RemoveGroupMember", &groups::RemoveGroupMember { group, username });
     shapes.request("RevokeInvite", &accounts::RevokeInvite { invite_id: "00".repeat(32) });
-    shapes.words::<accounts::SignupMode>("SignupMode");
+    shapes.variants::<accounts::SignupMode>("SignupMode");
     let api::FileName { file_id, path, owner } = file();
     let (name, permission, expires_at) =
         ("backup".to_owned(), sharing::SharePermission::Write, some("2027-01-01T00:00:00Z"));
@@ -98,7 +98,7 @@ fn of_accounts(shapes: &mut Shapes<'_>) {
     shapes.request("MakeKey", &key);
 }
 
-fn of_uploads(shapes: &mut Shapes<'_>) {
+fn check_uploads(shapes: &mut SchemaChecker<'_>) {
     let api::FileName { file_id, path, owner } = file();
     let target = uploads::Target { file_id, path: path.clone(), owner: owner.clone(), update: true };
     shapes.query("/uploads", "post", &target);
@@ -115,7 +115,7 @@ fn of_uploads(shapes: &mut Shapes<'_>) {
     shapes.request("CompleteParts", &complete);
 }
 
-fn of_versions(shapes: &mut Shapes<'_>) {
+fn check_versions(shapes: &mut SchemaChecker<'_>) {
     let api::FileName { file_id, path, owner } = file();
     let read = versions::ReadName { file_id, path, owner, version: Some(1), download: some("a.txt") };
     shapes.query("/read", "get", &read);
@@ -143,7 +143,7 @@ fn of_versions(shapes: &mut Shapes<'_>) {
     shapes.request("Quota", &quota);
 }
 
-fn of_admins(shapes: &mut Shapes<'_>) {
+fn check_admin(shapes: &mut SchemaChecker<'_>) {
     let mut change = admin::FullPolicyChange::default();
     (change.min_copies, change.garbage_quarantine_ms) = (Some(2), Some(1));
     change.base = admin::PolicyChange {
@@ -188,14 +188,14 @@ fn of_admins(shapes: &mut Shapes<'_>) {
     );
     shapes.request("RemoveMember", &admin::RemoveMember { node_id: 4, force: true });
     shapes.request("Transfer", &admin::Transfer { node_id: Some(2) });
-    let asked = admin::JoinTokenAsked { ttl_ms: Some(60_000), replace: Some(ringmaster::domain::ServerUuid(7)) };
-    shapes.request("JoinTokenAsked", &asked);
+    let request = admin::JoinTokenAsked { ttl_ms: Some(60_000), replace: Some(ringmaster::domain::ServerUuid(7)) };
+    shapes.request("JoinTokenAsked", &request);
     let without = "2,5".to_owned();
     shapes.query("/admin/ring-plan", "get", &admin::RingPlanQuery { without, cursor: some("AA") });
     shapes.query("/admin/backup/blob", "get", &admin::BlobOfBackup { blob_id: hold_id, size: 1, offset: 1 });
 }
 
-fn of_restores(shapes: &mut Shapes<'_>) {
+fn check_restores(shapes: &mut SchemaChecker<'_>) {
     let backup = "00".repeat(32);
     let row = || restore::Row { table: "entries".to_owned(), key: String::new(), value: String::new() };
     shapes.request("RestoreRow", &row());

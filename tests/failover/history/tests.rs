@@ -1,7 +1,7 @@
 //! The check is checked: what is wrong is found, and what is right is not found wrong.
 
 use super::{Act, Moment, Op, Outcome, Refusal, SLOTS, Seen, Tag, check};
-use ringmaster_harness::dice::Dice;
+use ringmaster_harness::rng::TestRng;
 
 /// A history under construction; moments in milliseconds.
 #[derive(Default)]
@@ -255,7 +255,7 @@ fn unknown_outcomes_may_have_happened_or_not_at_any_later_time() {
 /// one copy; those whose answer is lost at any moment after their sending, or never.
 fn right_history(seed: u64, count: usize) -> Vec<Op> {
     const CLIENTS: u32 = 4;
-    let mut dice = Dice::new(seed);
+    let mut dice = TestRng::new(seed);
     let mut world = World::default();
     let mut free_at = [0; CLIENTS as usize];
     let mut planned: Vec<(Moment, Op)> = Vec::new();
@@ -288,7 +288,7 @@ fn right_history(seed: u64, count: usize) -> Vec<Op> {
     ops
 }
 
-fn random_act(dice: &mut Dice, earlier: &[Op], now: Moment) -> Act {
+fn random_act(dice: &mut TestRng, earlier: &[Op], now: Moment) -> Act {
     let (slot, tag) = (dice.pick(SLOTS), earlier.len() as Tag + 1);
     // The latest token and version that a client has received. They may be outdated, or belong to another file.
     let received = || earlier.iter().rev().filter(|op| op.returned < now).map(|op| &op.outcome);
@@ -469,7 +469,7 @@ fn a_history_that_was_tampered_with_is_mostly_found() {
     let mut swapped_found = 0;
     for seed in 1..=100 {
         let right = right_history(seed, 120);
-        let mut dice = Dice::new(seed | 1 << 40);
+        let mut dice = TestRng::new(seed | 1 << 40);
         let known: Vec<usize> = (0..right.len()).filter(|at| matches!(right[*at].outcome, Outcome::File(_))).collect();
         let one = known[dice.pick(known.len())];
         let change = |edit: fn(&mut Seen)| {

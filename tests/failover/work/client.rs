@@ -14,55 +14,55 @@ use ringmaster::protocol::problem::Code;
 use ringmaster::protocol::versions::Copy;
 
 use crate::history::{Act, Moment, NAMES, Op, Outcome, Refusal, SLOTS, Seen, Tag};
-use ringmaster_harness::dice::Dice;
+use ringmaster_harness::rng::TestRng;
 use ringmaster_harness::{noise, sha256};
 
-use super::{CLIENTS_IN_A_GROUP, EXTENT, MOST_PLACES, Shared};
+use super::{CLIENTS_PER_GROUP, EXTENT, MAX_PLACES, WorkloadState};
 
 /// Lock lifetimes in milliseconds, short enough that some locks expire.
 const TTLS: [u64; 4] = [1_000, 1_000, 1_500, 3_000];
 /// Maximum retries when an impatient client repeats a change of unknown outcome with the same idempotency key.
-const REPEATS: usize = 10;
-const BETWEEN_REPEATS: Duration = Duration::from_millis(200);
+const MAX_RETRIES: usize = 10;
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Part of the client's error message for a rejection that follows an attempt of unknown outcome.
-const AND_THEN: &str = "may have made the change; the last attempt failed:";
-const SMALL: usize = 3_000;
+const REJECTED_AFTER_UNKNOWN: &str = "may have made the change; the last attempt failed:";
+const MAX_SMALL_BYTES: usize = 3_000;
 /// One file in this many is large: its body is streamed through followers, and withheld on a retry.
-const SMALL_TO_LARGE: u64 = 20;
-const LEAST_LARGE: usize = 200_000;
-const MOST_LARGE: usize = 400_000;
+const LARGE_ONE_IN: u64 = 20;
+const MIN_LARGE_BYTES: usize = 200_000;
+const MAX_LARGE_BYTES: usize = 400_000;
 /// One large file in this many has several extents.
-const LARGE_TO_MANY: u64 = 10;
+const MULTI_EXTENT_ONE_IN: u64 = 10;
 
-pub(super) struct Client {
+pub(super) struct WorkloadClient {
     number: usize,
     group: usize,
-    shared: Arc<Shared>,
+    shared: Arc<WorkloadState>,
     /// A patient client has one handle for all nodes, and an impatient client one per node.
     directories: Vec<Directory>,
     patient: bool,
-    dice: Dice,
-    made: u64,
+    dice: TestRng,
+    sequence: u64,
     /// The last observed state of each file, by place and slot.
     seen: HashMap<(u32, usize), Seen>,
     /// The locks that this client has taken. They may have expired.
-    held: HashMap<(u32, usize), Token>,
+    held: HashMap<(u32, usize), HeldLock>,
 }
 
 #[derive(Clone)]
-struct Token {
+struct HeldLock {
     fence: u64,
     text: String,
 }
 
 /// The parts of a request that the history does not record.
 #[derive(Clone, Default)]
-pub(super) struct Load {
+pub(super) struct RequestPayload {
     bytes: Bytes,
     token: Option<String>,
 }
 
-pub(super) struct Answered {
+pub(super) struct RequestResult {
     pub(super) outcome: Outcome,
     /// The token of a granted lock.
     token: Option<String>,
@@ -70,39 +70,39 @@ pub(super) struct Answered {
     pub(super) failure: Option<String>,
 }
 
-impl Client {
-    pub(super) fn new(number: usize, shared: &Arc<Shared>, directories: Vec<Directory>) -> Self {
+impl WorkloadClient {
+    pub(super) fn new(number: usize, shared: &Arc<WorkloadState>, directories: Vec<Directory>) -> Self {
         let patient = number < shared.patient.len();
-        let group = if patient { number / CLIENTS_IN_A_GROUP } else { number - shared.patient.len() };
+        let group = if patient { number / CLIENTS_PER_GROUP } else { number - shared.patient.len() };
         Self {
             number,
             group: group % shared.groups.len(),
             shared: Arc::clone(shared),
             directories,
             patient,
-            dice: Dice::new(shared.seed ^ (number as u64) << 40),
-            made: 0,
+            dice: TestRng::new(shared.seed ^ (number as u64) << 40),
+            sequence: 0,
             seen: HashMap::new(),
             held: HashMap::new(),
         }
     }
 
-    pub(super) async fn work(mut self) {
+    pub(super) async fn run(mut self) {
         self.succeeded();
         while !self.shared.stop.load(Ordering::Relaxed) {
             self.one_request().await;
-            tokio::time::sleep(Duration::from_micros(self.dice.below(self.shared.pause))).await;
+            tokio::time::sleep(Duration::from_micros(self.dice.below(self.shared.max_pause_us))).await;
         }
     }
 
     async fn one_request(&mut self) {
         let place = self.place();
-        let (act, load) = self.choose(place);
+        let (act, payload) = self.choose(place);
         let invoked = self.shared.record.now();
-        let answered = self.insist(place, &act, &load).await;
+        let result = self.send_with_retries(place, &act, &payload).await;
         let returned = self.shared.record.now();
-        self.note(place, &act, &answered);
-        let outcome = answered.outcome;
+        self.observe(place, &act, &result);
+        let outcome = result.outcome;
         let client = u32::try_from(self.number).expect("few clients");
         self.shared.record.add(Op { client, place, act, invoked, returned, outcome });
     }
@@ -110,7 +110,7 @@ impl Client {
     /// The group's current place, or occasionally a recent one, to check that it has lost nothing.
     fn place(&mut self) -> u32 {
         let place = self.shared.place(self.group);
-        let number = place % MOST_PLACES;
+        let number = place % MAX_PLACES;
         if number > 0 && self.dice.below(40) == 0 {
             return place - 1 - self.dice.below(u64::from(number.min(5))) as u32;
         }
@@ -118,56 +118,62 @@ impl Client {
     }
 
     /// Sends a request with the retry policy of this kind of client.
-    async fn insist(&mut self, place: u32, act: &Act, load: &Load) -> Answered {
+    async fn send_with_retries(&mut self, place: u32, act: &Act, payload: &RequestPayload) -> RequestResult {
         if self.patient {
-            return ask(&self.shared, &self.directories[0], place, act, Some(load)).await;
+            return send(&self.shared, &self.directories[0], place, act, Some(payload)).await;
         }
-        let key = format!("{}-{}-{}", self.shared.root, self.number, self.made);
-        let mut answered = self.ask_somebody(place, act, load, &key).await;
-        if answered.outcome == Outcome::Unknown && act.changes() && self.dice.below(2) == 0 {
-            for _ in 0..REPEATS {
-                tokio::time::sleep(BETWEEN_REPEATS).await;
-                let again = self.ask_somebody(place, act, load, &key).await;
+        let key = format!("{}-{}-{}", self.shared.root, self.number, self.sequence);
+        let mut result = self.send_to_random_node(place, act, payload, &key).await;
+        if result.outcome == Outcome::Unknown && act.changes() && self.dice.below(2) == 0 {
+            for _ in 0..MAX_RETRIES {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+                let retry = self.send_to_random_node(place, act, payload, &key).await;
                 // A retry without effect does not prove that the first attempt had none.
-                if !matches!(again.outcome, Outcome::Unknown | Outcome::NotDone) {
-                    answered = again;
+                if !matches!(retry.outcome, Outcome::Unknown | Outcome::NotDone) {
+                    result = retry;
                     break;
                 }
             }
-        } else if matches!(answered.outcome, Outcome::File(_)) && act.changes() && self.dice.below(10) == 0 {
-            let again = self.ask_somebody(place, act, load, &key).await;
-            if !matches!(again.outcome, Outcome::Unknown | Outcome::NotDone) && again.outcome != answered.outcome {
-                self.shared.wrong.lock().push(format!(
+        } else if matches!(result.outcome, Outcome::File(_)) && act.changes() && self.dice.below(10) == 0 {
+            let retry = self.send_to_random_node(place, act, payload, &key).await;
+            if !matches!(retry.outcome, Outcome::Unknown | Outcome::NotDone) && retry.outcome != result.outcome {
+                self.shared.violations.lock().push(format!(
                     "the same Idempotency-Key {key} got another answer: {act:?} in place {place} had {:?} and then {:?}",
-                    answered.outcome, again.outcome
+                    result.outcome, retry.outcome
                 ));
             }
         }
-        answered
+        result
     }
 
-    async fn ask_somebody(&mut self, place: u32, act: &Act, load: &Load, key: &str) -> Answered {
+    async fn send_to_random_node(
+        &mut self,
+        place: u32,
+        act: &Act,
+        payload: &RequestPayload,
+        key: &str,
+    ) -> RequestResult {
         let node = self.dice.pick(self.directories.len());
         let directory = self.directories[node].clone().with_key(key);
-        ask(&self.shared, &directory, place, act, Some(load)).await
+        send(&self.shared, &directory, place, act, Some(payload)).await
     }
 
     /// Updates the counters and the client's view of files and locks. The caller records the history.
-    fn note(&mut self, place: u32, act: &Act, answered: &Answered) {
+    fn observe(&mut self, place: u32, act: &Act, result: &RequestResult) {
         let shared = Arc::clone(&self.shared);
-        match &answered.outcome {
+        match &result.outcome {
             Outcome::Unknown if act.changes() => {
                 shared.groups[self.group].unknown.fetch_add(1, Ordering::Relaxed);
             }
             Outcome::Unknown | Outcome::NotDone => {}
             _ => self.succeeded(),
         }
-        if let Some(failure) = &answered.failure
+        if let Some(failure) = &result.failure
             && self.patient
         {
             shared.failed.lock().push(format!("client {}: {act:?} in place {place}: {failure}", self.number));
         }
-        match (act, &answered.outcome) {
+        match (act, &result.outcome) {
             (
                 Act::Write { slot, .. } | Act::Update { slot, .. } | Act::Read { slot } | Act::Stat { slot },
                 Outcome::File(seen) | Outcome::Stat(seen, _),
@@ -185,14 +191,14 @@ impl Client {
                 self.seen.remove(&(place, *slot));
             }
             (Act::Lock { slot, .. }, Outcome::Fence(fence)) => {
-                let text = answered.token.clone().expect("a lock has a token");
-                self.held.insert((place, *slot), Token { fence: *fence, text });
+                let text = result.token.clone().expect("a lock has a token");
+                self.held.insert((place, *slot), HeldLock { fence: *fence, text });
             }
             _ => {}
         }
-        let spent = |token: &Token| match act {
+        let spent = |token: &HeldLock| match act {
             Act::Unlock { token: fence } => *fence == token.fence,
-            Act::Renew { token: fence, .. } => *fence == token.fence && !answered.outcome.is_success(),
+            Act::Renew { token: fence, .. } => *fence == token.fence && !result.outcome.is_success(),
             _ => false,
         };
         self.held.retain(|_, token| !spent(token));
@@ -206,12 +212,12 @@ impl Client {
     fn succeeded(&self) {
         if let Some(patient) = self.shared.patient.get(self.number) {
             patient.successes.fetch_add(1, Ordering::Relaxed);
-            patient.moments.lock().push(self.shared.record.now());
+            patient.success_times.lock().push(self.shared.record.now());
         }
     }
 
-    fn choose(&mut self, place: u32) -> (Act, Load) {
-        self.made += 1;
+    fn choose(&mut self, place: u32) -> (Act, RequestPayload) {
+        self.sequence += 1;
         let mut slot = self.dice.pick(SLOTS);
         if self.dice.below(2) == 0
             && let Some((_, locked)) = self.held.keys().find(|(at, _)| *at == place)
@@ -238,7 +244,7 @@ impl Client {
             (89..93, None) => Act::Lock { slot, ttl: self.ttl() },
             _ => Act::Read { slot },
         };
-        (act, Load { bytes: Bytes::new(), token: held.map(|token| token.text) })
+        (act, RequestPayload { bytes: Bytes::new(), token: held.map(|token| token.text) })
     }
 
     fn ttl(&mut self) -> Moment {
@@ -246,76 +252,76 @@ impl Client {
     }
 
     /// Creates the file if it was last seen absent, and otherwise updates it. One time in eight it does the opposite.
-    fn store(&mut self, slot: usize, seen: Option<Seen>, held: Option<Token>) -> (Act, Load) {
-        let (bytes, tag) = content(&mut self.dice, &self.shared, self.number, self.made);
+    fn store(&mut self, slot: usize, seen: Option<Seen>, held: Option<HeldLock>) -> (Act, RequestPayload) {
+        let (bytes, tag) = content(&mut self.dice, &self.shared, self.number, self.sequence);
         let surprise = self.dice.below(8) == 0;
         if seen.is_none() != surprise {
-            return (Act::Write { slot, tag }, Load { bytes, token: None });
+            return (Act::Write { slot, tag }, RequestPayload { bytes, token: None });
         }
         let named = seen.filter(|seen| seen.id > 0 && self.dice.below(3) == 0);
         let held = held.filter(|_| self.dice.below(10) > 0);
         let if_match = named.map(|seen| (seen.id, seen.version));
         let token = held.as_ref().map(|token| token.fence);
-        (Act::Update { slot, tag, if_match, token }, Load { bytes, token: held.map(|token| token.text) })
+        (Act::Update { slot, tag, if_match, token }, RequestPayload { bytes, token: held.map(|token| token.text) })
     }
 }
 
 /// Generates content that is unique to this change, and its tag.
-pub(super) fn content(dice: &mut Dice, shared: &Shared, number: usize, made: u64) -> (Bytes, Tag) {
-    let mut bytes = format!("{} {number} {made}\n", shared.root).into_bytes();
-    let length = match dice.below(SMALL_TO_LARGE) {
-        0 if dice.below(LARGE_TO_MANY) == 0 => EXTENT + dice.pick(EXTENT + EXTENT / 2),
-        0 => LEAST_LARGE + dice.pick(MOST_LARGE - LEAST_LARGE),
-        _ => dice.pick(SMALL),
+pub(super) fn content(dice: &mut TestRng, shared: &WorkloadState, number: usize, sequence: u64) -> (Bytes, Tag) {
+    let mut bytes = format!("{} {number} {sequence}\n", shared.root).into_bytes();
+    let length = match dice.below(LARGE_ONE_IN) {
+        0 if dice.below(MULTI_EXTENT_ONE_IN) == 0 => EXTENT + dice.pick(EXTENT + EXTENT / 2),
+        0 => MIN_LARGE_BYTES + dice.pick(MAX_LARGE_BYTES - MIN_LARGE_BYTES),
+        _ => dice.pick(MAX_SMALL_BYTES),
     };
-    bytes.extend(noise(made, length));
+    bytes.extend(noise(sequence, length));
     let tag = tag_of(&sha256(&bytes));
     (bytes.into(), tag)
 }
 
 /// Sends one request with the CLI's client library.
-pub(super) async fn ask(
-    shared: &Shared,
+pub(super) async fn send(
+    shared: &WorkloadState,
     directory: &Directory,
     place: u32,
     act: &Act,
-    load: Option<&Load>,
-) -> Answered {
-    let load = load.cloned().unwrap_or_default();
+    payload: Option<&RequestPayload>,
+) -> RequestResult {
+    let payload = payload.cloned().unwrap_or_default();
     let mut token = None;
-    let result = perform(shared, directory, place, act, load, &mut token).await;
+    let result = perform(shared, directory, place, act, payload, &mut token).await;
     let (outcome, failure) = match result {
         Ok(outcome) => (outcome, None),
-        Err(error) => failed(shared, place, act, &error),
+        Err(error) => classify_error(shared, place, act, &error),
     };
-    Answered { outcome, token, failure }
+    RequestResult { outcome, token, failure }
 }
 
 async fn perform(
-    shared: &Shared,
+    shared: &WorkloadState,
     directory: &Directory,
     place: u32,
     act: &Act,
-    load: Load,
-    given: &mut Option<String>,
+    payload: RequestPayload,
+    granted_token: &mut Option<String>,
 ) -> Result<Outcome, ClientError> {
     let path = |slot: &usize| shared.path(place, *slot);
     let file = |slot: &usize| name(path(slot));
     let milliseconds = |ttl: &Moment| Some(Duration::from_micros(*ttl));
     let mut fence = |locked: Locked| {
-        *given = Some(locked.lock_token);
+        *granted_token = Some(locked.lock_token);
         Outcome::Fence(locked.fence)
     };
-    let token = load.token;
+    let token = payload.token;
     Ok(match act {
         Act::Write { slot, .. } => {
-            let stat = directory.write(&file(slot), Source::bytes(load.bytes), WriteOptions::default()).await?;
+            let stat = directory.write(&file(slot), Source::bytes(payload.bytes), WriteOptions::default()).await?;
             Outcome::File(seen(&stat))
         }
         Act::Update { slot, if_match, .. } => {
             let if_match = if_match.map(|(id, version)| etag(id, version));
             let options = UpdateOptions { lock_token: token, if_match, ..UpdateOptions::default() };
-            Outcome::File(seen(&directory.update(&file(slot), Source::bytes(load.bytes), options).await?))
+            Outcome::File(seen(&directory.update(&file(slot), Source::bytes(payload.bytes), options).await?))
         }
         Act::Put { .. } => unreachable!("it comes by other doors alone"),
         Act::Delete { slot, .. } => {
@@ -364,7 +370,7 @@ async fn perform(
                 let slot = NAMES.iter().position(|name| stat.path.ends_with(&format!("/{name}")));
                 match slot.and_then(|slot| rows.get_mut(slot)) {
                     Some(row @ None) => *row = Some((seen(&stat), stat.lock.as_ref().map(|lock| lock.fence))),
-                    _ => shared.wrong.lock().push(format!("a listing of place {place} has {} in it", stat.path)),
+                    _ => shared.violations.lock().push(format!("a listing of place {place} has {} in it", stat.path)),
                 }
             }
             Outcome::Listing(rows)
@@ -373,9 +379,9 @@ async fn perform(
 }
 
 /// Maps an error to an outcome, with a message unless the error is expected.
-fn failed(shared: &Shared, place: u32, act: &Act, error: &ClientError) -> (Outcome, Option<String>) {
-    let told = Some(error.to_string());
-    let not_foreseen = |why: &str| shared.wrong.lock().push(format!("{act:?} in place {place} got {why}"));
+fn classify_error(shared: &WorkloadState, place: u32, act: &Act, error: &ClientError) -> (Outcome, Option<String>) {
+    let message = Some(error.to_string());
+    let report_unexpected = |why: &str| shared.violations.lock().push(format!("{act:?} in place {place} got {why}"));
     match error.kind() {
         ErrorKind::Refused(problem) => match error.code() {
             Some(Code::NotFound) => (Outcome::Refused(Refusal::NotFound), None),
@@ -386,22 +392,22 @@ fn failed(shared: &Shared, place: u32, act: &Act, error: &ClientError) -> (Outco
             Some(Code::VersionConflict) => (Outcome::NotDone, None),
             // Any other rejection is a violation, regardless of faults.
             _ => {
-                not_foreseen(&format!("{} {}: {error}", problem.status, problem.code));
-                (if problem.status >= 500 { Outcome::Unknown } else { Outcome::NotDone }, told)
+                report_unexpected(&format!("{} {}: {error}", problem.status, problem.code));
+                (if problem.status >= 500 { Outcome::Unknown } else { Outcome::NotDone }, message)
             }
         },
-        ErrorKind::Unavailable => (Outcome::NotDone, told),
+        ErrorKind::Unavailable => (Outcome::NotDone, message),
         ErrorKind::OutcomeUnknown { .. } => {
             // An unexpected rejection after an attempt of unknown outcome.
-            if error.to_string().contains(AND_THEN) {
-                not_foreseen(&error.to_string());
+            if error.to_string().contains(REJECTED_AFTER_UNKNOWN) {
+                report_unexpected(&error.to_string());
             }
-            (Outcome::Unknown, told)
+            (Outcome::Unknown, message)
         }
         ErrorKind::Local(_) if error.to_string().contains("replaced during the download") => (Outcome::NotDone, None),
         ErrorKind::Usage | ErrorKind::Local(_) => {
-            not_foreseen(&error.to_string());
-            (Outcome::Unknown, told)
+            report_unexpected(&error.to_string());
+            (Outcome::Unknown, message)
         }
     }
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use crate::history::Moment;
 
-pub(crate) struct Report {
+pub(crate) struct WorkloadReport {
     pub(crate) violations: Vec<String>,
     /// The file with the history, if there are violations.
-    pub(crate) kept: Option<PathBuf>,
+    pub(crate) saved_history: Option<PathBuf>,
     /// Unexpected failures of clients with the CLI's timeouts.
     pub(crate) failed: Vec<String>,
     /// Sorted, the shortest first.
@@ -31,7 +31,7 @@ pub(crate) struct Outage {
     after: i64,
 }
 
-impl Report {
+impl WorkloadReport {
     #[track_caller]
     pub(crate) fn expect_clean(&self) {
         assert!(self.violations.is_empty(), "{} violations:\n{}", self.violations.len(), self.violations.join("\n"));
@@ -46,9 +46,9 @@ impl Report {
     /// Asserts limits on the length of outages. Meant for full-size runs.
     #[track_caller]
     pub(crate) fn expect_outages(&self, median: Duration, p99: Duration) {
-        for (percent, most) in [(50, median), (99, p99)] {
+        for (percent, limit) in [(50, median), (99, p99)] {
             let found = self.percentile(percent);
-            assert!(found <= most, "p{percent} of the outages is {found:?}, and at most {most:?} is wanted");
+            assert!(found <= limit, "p{percent} of the outages is {found:?}, and at most {limit:?} is wanted");
         }
     }
 

@@ -48,8 +48,8 @@ async fn no_write_is_acknowledged_below_min_copies() {
 
     cluster.servers[1].start();
     cluster.wait_for_servers(2).await;
-    assert_eq!(cluster.insist(admin, 0, &complete, &list).await.0, 200);
-    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/f", b"bytes").await.0, 201);
+    assert_eq!(cluster.post_with_retry(admin, 0, &complete, &list).await.0, 200);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/write?path=/f", b"bytes").await.0, 201);
     assert_eq!(machines_of(&cluster, "/f").await, 2);
 }
 
@@ -60,9 +60,9 @@ async fn a_write_that_the_second_machine_has_no_space_for_gets_507() {
     cluster.servers[2].set_environment("RINGMASTER__SERVER__CAPACITY", "1MiB".to_owned());
     cluster.open().await;
     set_policy(&cluster, json!({"min_copies": 2})).await;
-    let (status, problem) = cluster.insist_put(&cluster.admin, 0, "/write?path=/large", &vec![0; 2 << 20]).await;
+    let (status, problem) = cluster.put_with_retry(&cluster.admin, 0, "/write?path=/large", &vec![0; 2 << 20]).await;
     assert_eq!(status, 507, "{problem}");
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/small", b"bytes").await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/small", b"bytes").await.0, 201);
     assert_eq!(machines_of(&cluster, "/small").await, 2);
 }
 
@@ -72,7 +72,7 @@ async fn copies_on_one_machine_are_reported_and_then_separated() {
     let admin = &cluster.admin.clone();
     let paths = |name: &'static str| (0..9).map(move |number| format!("/{name}-{number}"));
     for path in paths("old") {
-        assert_eq!(cluster.insist_put(admin, 0, &format!("/write?path={path}"), &[7; 200_000]).await.0, 201);
+        assert_eq!(cluster.put_with_retry(admin, 0, &format!("/write?path={path}"), &[7; 200_000]).await.0, 201);
     }
     let ring = cluster.get(0, "/ring").await.1;
     assert_eq!(ring["machines"], json!([{"name": "127.0.0.1", "servers": [1, 2, 3]}]));

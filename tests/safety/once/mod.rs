@@ -15,7 +15,7 @@ const EXTENT: usize = 4 << 20;
 const OFFSET_OCTETS: &str = "application/offset+octet-stream";
 
 async fn set_policy(cluster: &Cluster, values: Value) -> Value {
-    let (status, policy) = cluster.insist(&cluster.admin, 0, "/admin/policy", &values).await;
+    let (status, policy) = cluster.post_with_retry(&cluster.admin, 0, "/admin/policy", &values).await;
     assert_eq!(status, 200, "{policy}");
     policy
 }

@@ -33,7 +33,7 @@ async fn no_write_commits_after_its_session_has_ended() {
     let cluster = Cluster::set_up(Setup::new(1, 2).without_packs()).await;
     let admin = &cluster.admin;
     set_policy(&cluster, json!({"extent_bytes": EXTENT})).await;
-    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/f", b"before").await.0, 201);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/write?path=/f", b"before").await.0, 201);
     let (small, large) = (noise(1, 1 << 20), noise(2, EXTENT + (1 << 20)));
 
     for (key, first) in [("small", &small), ("large", &large)] {
@@ -69,7 +69,7 @@ async fn a_refusal_after_the_first_extent_is_recorded_under_the_key() {
     let cluster = Cluster::set_up(Setup::new(1, 2).without_packs()).await;
     let admin = &cluster.admin;
     set_policy(&cluster, json!({"extent_bytes": EXTENT})).await;
-    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/f", b"before").await.0, 201);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/write?path=/f", b"before").await.0, 201);
     let update = || request(&cluster, admin, Method::PUT, "/update?path=/f").header("Idempotency-Key", "key");
     let bytes = noise(1, EXTENT + 2);
 

@@ -9,7 +9,7 @@ use super::{OFFSET_OCTETS, header, request, send, set_policy, tus};
 use ringmaster_harness::{Cluster, Process, Setup, until};
 
 /// A cluster that keeps neither old versions nor trash.
-async fn forgetful() -> Cluster {
+async fn cluster_without_retention() -> Cluster {
     let cluster = Cluster::start(1, 2).await;
     set_policy(&cluster, json!({"versions_keep": 0, "trash_ms": 0})).await;
     cluster
@@ -27,16 +27,16 @@ fn summary(response: &Response) -> (u16, [String; 3]) {
 }
 
 async fn delete(cluster: &Cluster, path: &str) {
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/delete", &json!({"path": path})).await.0, 204);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/delete", &json!({"path": path})).await.0, 204);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_upload_gets_the_first_response_and_undoes_nothing() {
-    let cluster = forgetful().await;
+    let cluster = cluster_without_retention().await;
     let admin = &cluster.admin;
-    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/f", b"first").await.0, 201);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/write?path=/f", b"first").await.0, 201);
     let first = summary(&upload(&cluster, "path=/f&update=true", "key", "second").await);
-    assert_eq!(cluster.insist_put(admin, 0, "/update?path=/f", b"third").await.0, 200);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/update?path=/f", b"third").await.0, 200);
 
     assert_eq!(summary(&upload(&cluster, "path=/f&update=true", "key", "second").await), first);
     assert_eq!(upload(&cluster, "path=/f&update=true", "key", "other!").await.status(), 422, "other bytes");
@@ -56,8 +56,8 @@ async fn a_repeated_upload_gets_the_first_response_and_undoes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_that_was_forgotten_begins_an_upload_with_another_id() {
-    let cluster = forgetful().await;
+async fn expired_key_creates_an_upload_with_a_new_id() {
+    let cluster = cluster_without_retention().await;
     set_policy(&cluster, json!({"operation_ttl_ms": 1000})).await;
     let first = header(&upload(&cluster, "path=/f", "key", "one").await, "location");
     delete(&cluster, "/f").await;
@@ -77,7 +77,7 @@ async fn a_key_that_was_forgotten_begins_an_upload_with_another_id() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_upload_is_not_acknowledged_unless_it_became_a_file() {
-    let cluster = forgetful().await;
+    let cluster = cluster_without_retention().await;
     let admin = &cluster.admin;
     let begin = async |query: &str, key: &str| {
         let request = tus(&cluster, admin, Method::POST, &format!("/uploads?{query}")).header("Upload-Length", 5);
@@ -90,7 +90,7 @@ async fn a_repeated_upload_is_not_acknowledged_unless_it_became_a_file() {
 
     // All bytes arrive, and the path is taken by then.
     let refused = begin("path=/taken", "refused").await;
-    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/taken", b"other").await.0, 201);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/write?path=/taken", b"other").await.0, 201);
     let patch = tus(&cluster, admin, Method::PATCH, &refused).header("Content-Type", OFFSET_OCTETS);
     assert_eq!(send(patch.header("Upload-Offset", 0).body("bytes")).await.status(), 409);
     assert_eq!(upload(&cluster, "path=/taken", "refused", "bytes").await.status(), 409);
@@ -101,7 +101,7 @@ async fn a_repeated_upload_is_not_acknowledged_unless_it_became_a_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_multipart_upload_undoes_nothing() {
-    let cluster = forgetful().await;
+    let cluster = cluster_without_retention().await;
     let admin = &cluster.admin;
     let begin = async || {
         let request = request(&cluster, admin, Method::POST, "/uploads/parts").header("Idempotency-Key", "key");
@@ -124,11 +124,11 @@ async fn a_repeated_multipart_upload_undoes_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_key_may_begin_and_finish_an_upload() {
-    let cluster = forgetful().await;
+    let cluster = cluster_without_retention().await;
     let admin = &cluster.admin;
     let keyed = |method, call: &str| tus(&cluster, admin, method, call).header("Idempotency-Key", "key");
     let location = header(&send(keyed(Method::POST, "/uploads?path=/f").header("Upload-Length", 5)).await, "location");
-    assert_eq!(cluster.insist_put(admin, 0, "/write?path=/f", b"other").await.0, 201);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/write?path=/f", b"other").await.0, 201);
     let patch = keyed(Method::PATCH, &location).header("Content-Type", OFFSET_OCTETS).header("Upload-Offset", 0);
     assert_eq!(send(patch.body("bytes")).await.status(), 409);
     let finish = json!({"upload_id": location.rsplit('/').next(), "path": "/g"});
@@ -138,19 +138,19 @@ async fn one_key_may_begin_and_finish_an_upload() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_bytes_of_an_outdated_update_fail_its_precondition() {
-    let cluster = forgetful().await;
+    let cluster = cluster_without_retention().await;
     let admin = &cluster.admin;
     let etag = header(&upload(&cluster, "path=/f", "key", "first").await, "etag");
     let begin = tus(&cluster, admin, Method::POST, "/uploads?path=/f&update=true").header("If-Match", etag);
     let location = header(&send(begin.header("Upload-Length", 5)).await, "location");
-    assert_eq!(cluster.insist_put(admin, 0, "/update?path=/f", b"other").await.0, 200);
+    assert_eq!(cluster.put_with_retry(admin, 0, "/update?path=/f", b"other").await.0, 200);
     let patch = tus(&cluster, admin, Method::PATCH, &location).header("Content-Type", OFFSET_OCTETS);
     assert_eq!(send(patch.header("Upload-Offset", 0).body("bytes")).await.status(), 412);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_parent_that_a_multipart_upload_creates_outlives_its_file() {
-    let cluster = forgetful().await;
+    let cluster = cluster_without_retention().await;
     let admin = &cluster.admin;
     let begun = cluster.post(admin, 0, "/uploads/parts", &json!({"path": "/parent/f"})).await.1;
     let call = format!("/uploads/parts/{}", begun["upload_id"].as_str().expect("an id"));

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{Files, SMALL, fast, metric};
+use super::{AcknowledgedFiles, SMALL, fast_setup, metric};
 use ringmaster_harness::{Cluster, until};
 
 /// Stops all processes, takes the join token away, and sets their clocks 40 days ahead.
@@ -23,7 +23,7 @@ fn stop_for_forty_days(cluster: &mut Cluster) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_server_with_an_expired_certificate_rejoins() {
-    let (mut cluster, mut files) = (Cluster::set_up(fast(1, 1)).await, Files::default());
+    let (mut cluster, mut files) = (Cluster::set_up(fast_setup(1, 1)).await, AcknowledgedFiles::default());
     files.write(&cluster, SMALL).await;
     stop_for_forty_days(&mut cluster);
     cluster.start_all();
@@ -34,7 +34,7 @@ async fn a_file_server_with_an_expired_certificate_rejoins() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_was_not_admitted_gets_no_new_certificate() {
-    let mut cluster = Cluster::set_up(fast(1, 1)).await;
+    let mut cluster = Cluster::set_up(fast_setup(1, 1)).await;
     stop_for_forty_days(&mut cluster);
     let file = cluster.servers[0].data.join("credentials.json");
     let mut credentials: Value = serde_json::from_slice(&fs::read(&file).expect("readable")).expect("JSON");

@@ -15,7 +15,7 @@ const LARGE: usize = 300_000;
 const SMALL: usize = 3_000;
 
 /// A cluster in which repairs, inventories and garbage collection take seconds, and every read reaches a file server.
-fn fast(nodes: usize, servers: usize) -> Setup {
+fn fast_setup(nodes: usize, servers: usize) -> Setup {
     Setup::new(nodes, servers)
         .without_file_cache()
         .with("RINGMASTER__DETECTION__HEARTBEAT", "200ms")
@@ -27,12 +27,13 @@ fn fast(nodes: usize, servers: usize) -> Setup {
 
 /// The acknowledged files, by path.
 #[derive(Default)]
-struct Files(Vec<(String, Vec<u8>)>);
+struct AcknowledgedFiles(Vec<(String, Vec<u8>)>);
 
-impl Files {
+impl AcknowledgedFiles {
     async fn write(&mut self, cluster: &Cluster, size: usize) {
         let (path, bytes) = (format!("/file{}", self.0.len()), noise(self.0.len() as u64 + 1, size));
-        let (status, response) = cluster.insist_put(&cluster.admin, 0, &format!("/write?path={path}"), &bytes).await;
+        let (status, response) =
+            cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path={path}"), &bytes).await;
         assert_eq!(status, 201, "{response}");
         self.0.push((path, bytes));
     }

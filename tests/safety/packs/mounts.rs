@@ -6,16 +6,16 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::fast;
+use super::fast_setup;
 use ringmaster_harness::{Cluster, Port, Process, ServeProcess, until};
 
 /// A folder of `ringmaster serve`.
-struct Serve {
+struct ServeFolder {
     home: TempDir,
     ports: Vec<Port>,
 }
 
-impl Serve {
+impl ServeFolder {
     /// Runs `serve` until its first account exists.
     fn set_up() -> Self {
         let ports = ServeProcess::ports();
@@ -65,7 +65,7 @@ fn is_empty(folder: &Path) -> bool {
 
 #[test]
 fn serve_stops_when_a_data_folder_is_not_mounted() {
-    let serve = Serve::set_up();
+    let serve = ServeFolder::set_up();
     for is_of_earlier_release in [false, true] {
         for missing in [&["directory"][..], &["files"], &["directory", "files"]] {
             if is_of_earlier_release {
@@ -114,7 +114,7 @@ fn unmount(process: &mut Process, aside: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn servers_stop_when_their_data_directory_is_not_mounted() {
-    let mut cluster = Cluster::set_up(fast(1, 1)).await;
+    let mut cluster = Cluster::set_up(fast_setup(1, 1)).await;
     for process in cluster.nodes.iter_mut().chain(&mut cluster.servers) {
         unmount(process, "unmounted");
         expect_refusal(process).await;

@@ -1,7 +1,7 @@
 //! The damage sweep: each kind of file in a file server's folder is damaged in each way, one at a time.
 //!
-//! The cluster has two file servers and two copies, so both hold every file. After each fault the damaged server has to heal,
-//! or to stop and name the file. At the end it has to serve all files alone.
+//! The cluster has two file servers and two copies, so both hold every file. After each fault the damaged server has to
+//! heal, or to stop and name the file. At the end it has to serve all files alone.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use super::{Files, LARGE, SMALL, blob_files, fast, metric};
+use super::{AcknowledgedFiles, LARGE, SMALL, blob_files, fast_setup, metric};
 use ringmaster_harness::{Cluster, Process, files_below, packed_below, until};
 use ringmaster_testkit::skip::skip;
 
@@ -76,7 +76,7 @@ async fn older_versions_of_files() {
 }
 
 async fn sweep(damage: Damage) {
-    let (mut cluster, mut files) = (Cluster::set_up(fast(1, 2)).await, Files::default());
+    let (mut cluster, mut files) = (Cluster::set_up(fast_setup(1, 2)).await, AcknowledgedFiles::default());
     files.write(&cluster, LARGE).await;
     scrub(&cluster).await;
     let mut oldest = BTreeMap::new();
@@ -86,7 +86,7 @@ async fn sweep(damage: Damage) {
         files.write(&cluster, SMALL).await;
         remember_versions(&cluster.servers[0], &mut oldest);
         files.write(&cluster, SMALL).await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
 
         let position = cluster.servers[0].data.join("log-position.json");
         until("the server has stored a log position", async || position.exists()).await;
@@ -123,7 +123,7 @@ async fn sweep(damage: Damage) {
             assert!(file.with_extension("json.damaged-1").exists(), "it is kept {when}");
         }
         cluster.wait_for_servers(2).await;
-        cluster.wait_whole(&cluster.admin, 2).await;
+        cluster.wait_fully_replicated(&cluster.admin, 2).await;
         files.expect_readable(&cluster, &when).await;
     }
     cluster.servers[1].kill();
@@ -131,7 +131,7 @@ async fn sweep(damage: Damage) {
 }
 
 async fn scrub(cluster: &Cluster) {
-    let (status, response) = cluster.insist(&cluster.admin, 0, "/admin/scrub", &json!({})).await;
+    let (status, response) = cluster.post_with_retry(&cluster.admin, 0, "/admin/scrub", &json!({})).await;
     assert!(status < 300, "{response}");
     until("the scrubber has stored its progress", async || cluster.servers[0].data.join("scrub.json").exists()).await;
 }

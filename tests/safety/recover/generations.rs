@@ -2,7 +2,7 @@
 
 use super::{kill_nodes, recover, run, three_nodes, wait_for_generation, wait_readable, write};
 use ringmaster_harness::{Cluster, Process};
-use ringmaster_trust::Identity;
+use ringmaster_trust::MemberIdentity;
 use ringmaster_types::NodeId;
 
 async fn assert_stops(cluster: &mut Cluster, at: usize) {
@@ -19,7 +19,7 @@ async fn assert_stops(cluster: &mut Cluster, at: usize) {
 
 /// The status with which a file server responds to a directory node that names `generation`.
 async fn status_for(cluster: &Cluster, server: usize, generation: &str) -> u16 {
-    let client = cluster.to_server(Identity::Directory(NodeId(2)), server);
+    let client = cluster.to_server(MemberIdentity::Directory(NodeId(2)), server);
     let request = client.post(format!("{}/blobs/delete", cluster.servers[server].url));
     request.header("ringmaster-generation", generation).send().await.expect("a response").status().as_u16()
 }

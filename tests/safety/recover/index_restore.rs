@@ -44,7 +44,7 @@ async fn restoring_one_backup_twice_repeats_no_version() {
 async fn a_file_that_was_compacted_after_the_backup_is_readable() {
     let mut cluster =
         Cluster::set_up(setup(1, 2).without_packs().with("RINGMASTER__REPLICATION__INTERVAL", "500ms")).await;
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/file", b"").await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/file", b"").await.0, 201);
     for piece in ["/", "f", "i", "l", "e"] {
         assert_eq!(patch(&cluster, "1", piece).await, 200);
     }

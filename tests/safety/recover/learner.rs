@@ -38,7 +38,8 @@ async fn the_second_machine_refuses_a_snapshot_that_has_lost_a_row() {
     .await;
 }
 
-/// With `damage`, the first machine's index is changed, and the second machine falls so far behind that it needs a snapshot.
+/// With `damage`, the first machine's index is changed, and the second machine falls so far behind that it needs a
+/// snapshot.
 async fn recover_the_second(damage: Option<fn(&DB)>) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (home, ports) = (folder.path(), [(); 2].map(|()| ServeProcess::ports()));

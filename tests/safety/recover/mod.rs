@@ -16,13 +16,13 @@ use serde_json::Value;
 
 use ringmaster_harness::{Cluster, Process, Setup, files_below, this_release, until};
 
-struct Ran {
+struct CommandOutput {
     code: Option<i32>,
     out: String,
     err: String,
 }
 
-impl Ran {
+impl CommandOutput {
     #[track_caller]
     fn succeeded(self) -> String {
         assert_eq!(self.code, Some(0), "{}{}", self.out, self.err);
@@ -50,13 +50,13 @@ fn shell(cluster: &Cluster, script: &str) -> Command {
     command
 }
 
-fn finish(command: &mut Command) -> Ran {
+fn finish(command: &mut Command) -> CommandOutput {
     let output = command.output().expect("the shell runs");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    Ran { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }
+    CommandOutput { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }
 }
 
-fn run(cluster: &Cluster, script: &str) -> Ran {
+fn run(cluster: &Cluster, script: &str) -> CommandOutput {
     finish(&mut shell(cluster, script))
 }
 
@@ -74,7 +74,7 @@ fn setup(nodes: usize, servers: usize) -> Setup {
 /// Stores a file whose content is its path, and returns its id.
 async fn write(cluster: &Cluster, at: usize, path: &str) -> u64 {
     let (status, stored) =
-        cluster.insist_put(&cluster.admin, at, &format!("/write?path={path}"), path.as_bytes()).await;
+        cluster.put_with_retry(&cluster.admin, at, &format!("/write?path={path}"), path.as_bytes()).await;
     assert_eq!(status, 201, "{stored}");
     stored["file_id"].as_u64().expect("an id")
 }

@@ -16,7 +16,7 @@ async fn with_a_snapshot(purges: bool) -> Cluster {
     let mut folders = 0;
     until("there is a snapshot", async || {
         folders += 1;
-        cluster.insist(&cluster.admin, 0, "/mkdir", &json!({"path": format!("/folder-{folders}")})).await;
+        cluster.post_with_retry(&cluster.admin, 0, "/mkdir", &json!({"path": format!("/folder-{folders}")})).await;
         let name = if purges { "ringmaster_raft_purged_index" } else { "ringmaster_raft_snapshot_index" };
         cluster.metric(0, name).await > 0
     })

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::disagreement::{REBUILT, expect_agreement, lose_a_row, open_state};
-use super::{Files, generation, make_leader, with_quick_garbage};
+use super::{AcknowledgedFiles, generation, make_leader, with_quick_garbage};
 use ringmaster_harness::{Cluster, Setup, files_below, noise, this_release, until};
 
 /// Folders `/p0`, `/p1` and so on, whose properties fill several blocks of a table that nothing else reads.
@@ -17,15 +17,15 @@ fn setup(nodes: usize) -> Setup {
     Setup::new(nodes, 2).with("RINGMASTER__RAFT__SNAPSHOT_AFTER", 20).with("RINGMASTER__RAFT__KEEP_LOG", 0)
 }
 
-async fn filled(setup: Setup) -> (Cluster, Files) {
-    let (cluster, mut files) = (Cluster::set_up(setup).await, Files::default());
+async fn filled(setup: Setup) -> (Cluster, AcknowledgedFiles) {
+    let (cluster, mut files) = (Cluster::set_up(setup).await, AcknowledgedFiles::default());
     for folder in 0..FOLDERS {
         files.add(&cluster, 0).await;
         let path = format!("/p{folder}");
-        cluster.insist(&cluster.admin, 0, "/mkdir", &json!({"path": path})).await;
+        cluster.post_with_retry(&cluster.admin, 0, "/mkdir", &json!({"path": path})).await;
         let property = |n: u64| json!({"name": format!("p{n}"), "value": hex::encode(noise(folder * 10 + n, 1_500))});
         let body = json!({"path": path, "set": (0..10).map(property).collect::<Vec<_>>()});
-        assert!(cluster.insist(&cluster.admin, 0, "/properties", &body).await.0 < 300);
+        assert!(cluster.post_with_retry(&cluster.admin, 0, "/properties", &body).await.0 < 300);
     }
     (cluster, files)
 }
@@ -36,7 +36,9 @@ async fn purge_log(cluster: &Cluster) {
     let mut folders = 0;
     until("the log is purged", async || {
         folders += 1;
-        cluster.insist(&cluster.admin, 0, "/mkdir", &json!({"path": format!("/busy-{applied}-{folders}")})).await;
+        cluster
+            .post_with_retry(&cluster.admin, 0, "/mkdir", &json!({"path": format!("/busy-{applied}-{folders}")}))
+            .await;
         cluster.metric(0, "ringmaster_raft_purged_index").await > applied + 5
     })
     .await;
@@ -87,7 +89,7 @@ async fn expect_safe_mode(cluster: &Cluster, cause: &str) {
     until(cause, async || cluster.get(0, "/safe-mode").await.1.to_string().contains(cause)).await;
 }
 
-async fn expect_rebuild(cluster: &Cluster, files: &Files) {
+async fn expect_rebuild(cluster: &Cluster, files: &AcknowledgedFiles) {
     until("the node is rebuilt", async || cluster.nodes[0].log_text().contains(REBUILT)).await;
     until("the folders are deleted", async || delete_folders(cluster, 0).await == 0).await;
     for node in 0..cluster.nodes.len() {

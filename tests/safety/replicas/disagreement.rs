@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rocksdb::{DB, IteratorMode, Options};
 
-use super::{Files, generation, make_leader, with_quick_garbage};
+use super::{AcknowledgedFiles, generation, make_leader, with_quick_garbage};
 use ringmaster_harness::{Cluster, Setup, noise, until, within};
 
 const DISAGREEMENTS: &str = "ringmaster_replica_disagreements_total";
@@ -53,8 +53,8 @@ pub(super) async fn expect_agreement(cluster: &Cluster) {
     .await;
 }
 
-async fn with_files(setup: Setup) -> (Cluster, Files) {
-    let (cluster, mut files) = (Cluster::set_up(setup).await, Files::default());
+async fn with_files(setup: Setup) -> (Cluster, AcknowledgedFiles) {
+    let (cluster, mut files) = (Cluster::set_up(setup).await, AcknowledgedFiles::default());
     for _ in 0..5 {
         files.add(&cluster, 0).await;
     }
@@ -136,7 +136,7 @@ async fn a_quorum_purges_its_log_again_although_the_node_that_disagreed_stays_of
     let setup = Setup::new(3, 2).with("RINGMASTER__RAFT__SNAPSHOT_AFTER", 20).with("RINGMASTER__RAFT__KEEP_LOG", 0);
     let (mut cluster, mut files) = with_files(setup).await;
     lose_a_row(&mut cluster, 2).await;
-    cluster.insist(&cluster.admin, 0, "/admin/check", &serde_json::json!({})).await;
+    cluster.post_with_retry(&cluster.admin, 0, "/admin/check", &serde_json::json!({})).await;
     until("the disagreement is detected", async || cluster.metric(0, DISAGREEMENTS).await > 0).await;
     cluster.nodes[2].kill();
     let disagreed_at = cluster.metric(0, "ringmaster_raft_applied_index").await;
@@ -178,7 +178,7 @@ async fn a_node_whose_state_is_disputed_releases_no_file_server() {
     let (mut cluster, _) = with_files(Setup::new(2, 3)).await;
     let first = serde_json::json!({"server_id": 1});
     let is_drained = async |cluster: &Cluster| cluster.get(1, "/ring").await.1["servers"][0]["drained"] == true;
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/drain", &first).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/drain", &first).await.0, 200);
     until("the server is drained", async || is_drained(&cluster).await).await;
     lose_a_row(&mut cluster, 1).await;
     check(&cluster, 0).await;
@@ -209,9 +209,9 @@ async fn a_read_stops_at_a_lost_extent_row() {
     const EXTENT: usize = 4 << 20;
     let mut cluster = Cluster::set_up(Setup::new(1, 2)).await;
     let policy = serde_json::json!({"extent_bytes": EXTENT});
-    assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
+    assert_eq!(cluster.post_with_retry(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
     let bytes = noise(1, 3 * EXTENT);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/large", &bytes).await.0, 201);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/write?path=/large", &bytes).await.0, 201);
     cluster.nodes[0].kill();
     let db = open_state(&cluster.nodes[0].data);
     let extents = db.cf_handle("extents").unwrap();

@@ -23,18 +23,18 @@ fn with_quick_garbage(setup: Setup) -> Setup {
 
 /// The acknowledged files of a test: `/0`, `/1` and so on.
 #[derive(Default)]
-struct Files {
+struct AcknowledgedFiles {
     count: u64,
 }
 
-impl Files {
+impl AcknowledgedFiles {
     fn bytes(number: u64) -> Vec<u8> {
         noise(number, 2_000)
     }
 
     async fn add(&mut self, cluster: &Cluster, node: usize) {
         let call = format!("/write?path=/{}", self.count);
-        let (status, response) = cluster.insist_put(&cluster.admin, node, &call, &Self::bytes(self.count)).await;
+        let (status, response) = cluster.put_with_retry(&cluster.admin, node, &call, &Self::bytes(self.count)).await;
         assert_eq!(status, 201, "{response}");
         self.count += 1;
     }

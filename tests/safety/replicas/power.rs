@@ -1,5 +1,5 @@
-//! Power cuts in a setup that tears the Raft log: three nodes on one ext4 with its default journal interval, behind a loop
-//! device with direct I/O, and many clients with large entries. Needs root.
+//! Power cuts in a setup that tears the Raft log: three nodes on one ext4 with its default journal interval, behind a
+//! loop device with direct I/O, and many clients with large entries. Needs root.
 
 #[allow(dead_code, clippy::duplicate_mod, reason = "shared with the failover tests, which use all of it")]
 #[path = "../../failover/disks.rs"]
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use serde_json::json;
 
-use self::disks::Disks;
+use self::disks::LoopDisks;
 use ringmaster_harness::{Cluster, Setup, files_below, until};
 
 const CLIENTS: usize = 48;
@@ -22,7 +22,7 @@ fn cuts() -> usize {
     std::env::var("RINGMASTER_TEST_POWER_CUTS").map_or(3, |cuts| cuts.parse().expect("a number of cuts"))
 }
 
-fn tune(disks: &Disks) {
+fn tune(disks: &LoopDisks) {
     let script = r#"mount -o remount,commit=5 "$1" && losetup --direct-io=on "$(findmnt -no SOURCE "$1")""#;
     let output = Command::new("sh").args(["-c", script, "sh"]).arg(disks.data(0).parent().unwrap()).output().unwrap();
     if !output.status.success() {
@@ -32,7 +32,7 @@ fn tune(disks: &Disks) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_starts_after_a_power_cut_under_load() {
-    let Some(mut disks) = Disks::make(1, 8_192).map(Arc::new) else { return };
+    let Some(mut disks) = LoopDisks::create(1, 8_192).map(Arc::new) else { return };
     let mut cluster = Cluster::prepare(&Setup::new(3, 0));
     for node in &cluster.nodes {
         let data = disks.data(0).join(&node.name);
@@ -56,7 +56,7 @@ async fn every_node_starts_after_a_power_cut_under_load() {
             until("the clients make progress", async || acknowledged.borrow().len() > 100 + cut % 7 * 20).await;
             // On a thread of its own, so that the clients keep the logs busy meanwhile.
             let disks = Arc::clone(&disks);
-            tokio::task::spawn_blocking(move || disks.cut(&[0])).await.unwrap();
+            tokio::task::spawn_blocking(move || disks.cut_power(&[0])).await.unwrap();
         };
         tokio::select! {
             _ = join_all((0..CLIENTS).map(client)) => {}
@@ -82,5 +82,5 @@ async fn every_node_starts_after_a_power_cut_under_load() {
         println!("power cut {}: {torn} torn tails so far", cut + 1);
     }
     assert!(cluster.nodes.iter().all(|node| !node.log_text().contains(" disagree")));
-    drop(cluster); // Before its disk.
+    drop(cluster); // Stop it before releasing its disk.
 }

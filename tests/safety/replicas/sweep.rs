@@ -1,5 +1,5 @@
-//! The damage sweep: every kind of file in a directory node's folder suffers every kind of damage. The node heals or stops
-//! with advice, never gives a wrong response, and no file is lost.
+//! The damage sweep: every kind of file in a directory node's folder suffers every kind of damage. The node heals or
+//! stops with advice, never gives a wrong response, and no file is lost.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Files, make_leader, with_quick_garbage};
+use super::{AcknowledgedFiles, make_leader, with_quick_garbage};
 use ringmaster_harness::{Cluster, Process, Setup, files_below, until};
 
 const VICTIM: usize = 1;
@@ -47,7 +47,8 @@ fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-a").arg(from).arg(to).status().unwrap().success());
 }
 
-/// Damages the largest file of a kind, or all auxiliary files, and returns their paths. `older` is an earlier copy of `data`.
+/// Damages the largest file of a kind, or all auxiliary files, and returns their paths. `older` is an earlier copy of
+/// `data`.
 fn inflict(damage: Damage, of_kind: &str, data: &Path, older: &Path) -> Vec<PathBuf> {
     let pick = |data: &Path| {
         let mut files: Vec<PathBuf> = files_in(data).into_iter().filter(|file| kind(file) == of_kind).collect();
@@ -103,7 +104,7 @@ async fn purge_log(cluster: &Cluster, node: usize) {
     let mut folders = 0;
     until("the log is purged", async || {
         folders += 1;
-        cluster.insist(&cluster.admin, 0, "/mkdir", &json!({"path": format!("/folder-{folders}")})).await;
+        cluster.post_with_retry(&cluster.admin, 0, "/mkdir", &json!({"path": format!("/folder-{folders}")})).await;
         cluster.metric(node, "ringmaster_raft_purged_index").await > 0
     })
     .await;
@@ -115,11 +116,11 @@ fn with_short_log(setup: Setup) -> Setup {
 
 async fn sweep(damage: Damage) {
     let mut cluster = Cluster::set_up(with_short_log(with_quick_garbage(Setup::new(3, 2)))).await;
-    let (data, mut files) = (cluster.nodes[VICTIM].data.clone(), Files::default());
+    let (data, mut files) = (cluster.nodes[VICTIM].data.clone(), AcknowledgedFiles::default());
     let (older, intact) = (cluster.dir.path().join("older"), cluster.dir.path().join("intact"));
     files.add(&cluster, 0).await;
     purge_log(&cluster, VICTIM).await;
-    cluster.insist(&cluster.admin, 0, "/admin/check", &json!({})).await;
+    cluster.post_with_retry(&cluster.admin, 0, "/admin/check", &json!({})).await;
     until("the check is done", async || cluster.get(0, "/admin/check").await.1["agree"] == true).await;
     cluster.nodes[VICTIM].kill();
     copy(&data, &older);
@@ -168,7 +169,7 @@ async fn sweep(damage: Damage) {
     // Long enough for an inventory, the grace period and the lingering of garbage under the victim's leadership.
     tokio::time::sleep(Duration::from_secs(6)).await;
     files.expect_two_copies(&cluster);
-    cluster.insist(&cluster.admin, 0, "/admin/check", &json!({})).await;
+    cluster.post_with_retry(&cluster.admin, 0, "/admin/check", &json!({})).await;
     until("all nodes agree", async || cluster.get(0, "/admin/check").await.1["agree"] == true).await;
     for node in &cluster.nodes {
         assert!(!node.log_text().contains(" disagree"), "damage went unnoticed at a start:\n{}", node.log_text());
@@ -203,7 +204,7 @@ async fn every_kind_of_file_is_replaced_by_an_older_version() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_rebuilds_from_its_snapshot_and_stops_with_advice_without_one() {
     let mut cluster = Cluster::set_up(with_short_log(Setup::new(1, 1))).await;
-    let (data, mut files) = (cluster.nodes[0].data.clone(), Files::default());
+    let (data, mut files) = (cluster.nodes[0].data.clone(), AcknowledgedFiles::default());
     files.add(&cluster, 0).await;
     purge_log(&cluster, 0).await;
     files.add(&cluster, 0).await;

@@ -11,7 +11,7 @@ use ringmaster_harness::{Cluster, Setup, files_below, noise, until};
 const SIZE: usize = 20_000;
 
 /// Garbage collection within seconds, with every copy in a file of its own.
-fn quick(nodes: usize, servers: usize) -> Setup {
+fn fast_garbage(nodes: usize, servers: usize) -> Setup {
     Setup::new(nodes, servers)
         .without_packs()
         .without_file_cache()
@@ -24,9 +24,9 @@ fn quick(nodes: usize, servers: usize) -> Setup {
 /// Stores `/SEED` for each seed.
 async fn store(cluster: &Cluster, seeds: std::ops::Range<u64>) {
     for seed in seeds {
-        let (status, answer) =
-            cluster.insist_put(&cluster.admin, 0, &format!("/write?path=/{seed}"), &noise(seed, SIZE)).await;
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) =
+            cluster.put_with_retry(&cluster.admin, 0, &format!("/write?path=/{seed}"), &noise(seed, SIZE)).await;
+        assert_eq!(status, 201, "{response}");
     }
 }
 
@@ -41,9 +41,9 @@ async fn wait_readable(cluster: &Cluster, seeds: std::ops::Range<u64>) {
 }
 
 async fn admin(cluster: &Cluster, call: &str, body: Value) -> Value {
-    let (status, answer) = cluster.insist(&cluster.admin, 0, call, &body).await;
-    assert!((200..300).contains(&status), "{call}: {status} {answer}");
-    answer
+    let (status, response) = cluster.post_with_retry(&cluster.admin, 0, call, &body).await;
+    assert!((200..300).contains(&status), "{call}: {status} {response}");
+    response
 }
 
 async fn state(cluster: &Cluster) -> Value {
@@ -79,7 +79,7 @@ fn cli(cluster: &Cluster, arguments: &[&str]) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_erased_until_an_admin_turns_safe_mode_off() {
-    let cluster = Cluster::set_up(quick(3, 2)).await;
+    let cluster = Cluster::set_up(fast_garbage(3, 2)).await;
     store(&cluster, 0..2).await;
     let guest = cluster.user("guest").await;
     assert_eq!(cluster.post(&guest, 0, "/admin/safe-mode", &json!({"on": true})).await.0, 403);
@@ -116,14 +116,14 @@ async fn a_full_cluster_in_safe_mode_names_it_in_the_error() {
     cluster.servers[0].set_environment("RINGMASTER__SERVER__CAPACITY", "2MiB".to_owned());
     cluster.open().await;
     admin(&cluster, "/admin/safe-mode", json!({"on": true})).await;
-    let (status, answer) = cluster.insist_put(&cluster.admin, 0, "/write?path=/large", &noise(1, 3 << 20)).await;
-    assert_eq!(status, 507, "{answer}");
-    assert!(answer["detail"].as_str().unwrap().contains("safe mode is on"), "{answer}");
+    let (status, response) = cluster.put_with_retry(&cluster.admin, 0, "/write?path=/large", &noise(1, 3 << 20)).await;
+    assert_eq!(status, 507, "{response}");
+    assert!(response["detail"].as_str().unwrap().contains("safe mode is on"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleting_many_files_does_not_turn_safe_mode_on() {
-    let cluster = Cluster::set_up(quick(1, 1)).await;
+    let cluster = Cluster::set_up(fast_garbage(1, 1)).await;
     store(&cluster, 0..80).await;
     for seed in 0..80 {
         admin(&cluster, "/delete", json!({"path": format!("/{seed}"), "permanently": true})).await;
@@ -133,7 +133,7 @@ async fn deleting_many_files_does_not_turn_safe_mode_on() {
 }
 
 /// Stores one file on two servers and flips a bit in its first copy. Returns the position of the other server.
-async fn store_with_a_rotten_first_copy(cluster: &Cluster) -> usize {
+async fn store_with_corrupt_first_copy(cluster: &Cluster) -> usize {
     // The scrubber's first pass must not find the damage.
     let_garbage_collection_run(cluster).await;
     store(cluster, 0..1).await;
@@ -149,8 +149,8 @@ async fn store_with_a_rotten_first_copy(cluster: &Cluster) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lowering_copies_keeps_the_good_copy() {
-    let cluster = Cluster::set_up(quick(1, 2)).await;
-    store_with_a_rotten_first_copy(&cluster).await;
+    let cluster = Cluster::set_up(fast_garbage(1, 2)).await;
+    store_with_corrupt_first_copy(&cluster).await;
     admin(&cluster, "/admin/policy", json!({"copies": 1})).await;
     until("one copy is left", async || cluster.blobs_on_disks().len() == 1).await;
     assert_eq!(cluster.read(&cluster.admin, 0, "/0").await, Ok(noise(0, SIZE)));
@@ -158,8 +158,8 @@ async fn lowering_copies_keeps_the_good_copy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lowering_copies_keeps_the_good_copy_of_a_server_that_is_down() {
-    let mut cluster = Cluster::set_up(quick(1, 2).without_grace_periods()).await;
-    let good = store_with_a_rotten_first_copy(&cluster).await;
+    let mut cluster = Cluster::set_up(fast_garbage(1, 2).without_grace_periods()).await;
+    let good = store_with_corrupt_first_copy(&cluster).await;
     cluster.servers[good].kill();
     cluster.wait_state(good, "down").await;
     admin(&cluster, "/admin/policy", json!({"copies": 1})).await;
@@ -170,7 +170,7 @@ async fn lowering_copies_keeps_the_good_copy_of_a_server_that_is_down() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_that_is_refused_in_its_commit_leaves_no_orphan() {
-    let cluster = Cluster::set_up(quick(1, 1)).await;
+    let cluster = Cluster::set_up(fast_garbage(1, 1)).await;
     let user = cluster.user("guest").await;
     let (sender, receiver) = tokio::sync::mpsc::channel::<std::io::Result<Vec<u8>>>(1);
     let body = futures_util::stream::unfold(receiver, async |mut receiver| Some((receiver.recv().await?, receiver)));

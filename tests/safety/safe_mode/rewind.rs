@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{admin, cli, has_cause, let_garbage_collection_run, quick, state, store, wait_readable};
+use super::{admin, cli, fast_garbage, has_cause, let_garbage_collection_run, state, store, wait_readable};
 use ringmaster_harness::{Cluster, until};
 
 /// Kills the directory nodes, copies their folders to `*.SAVE`, and replaces them by `*.RESTORE`.
@@ -30,9 +30,10 @@ async fn drain(cluster: &Cluster, positions: [usize; 2], cancel: bool) {
     }
 }
 
-/// Files 0 to 4 are on servers 0 and 1 in the snapshot `old`. Then they move to servers 2 and 3, and files 5 to 9 follow.
+/// Files 0 to 4 are on servers 0 and 1 in the snapshot `old`. Then they move to servers 2 and 3, and files 5 to 9
+/// follow.
 async fn cluster_with_an_old_snapshot() -> Cluster {
-    let mut cluster = Cluster::set_up(quick(3, 4)).await;
+    let mut cluster = Cluster::set_up(fast_garbage(3, 4)).await;
     admin(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
     drain(&cluster, [2, 3], false).await;
     store(&cluster, 0..5).await;
@@ -78,7 +79,7 @@ async fn an_accepted_old_index_adopts_moved_copies_and_quarantines_newer_ones() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_orphans_reveal_an_old_index_that_the_log_position_does_not() {
-    let mut cluster = Cluster::set_up(quick(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
+    let mut cluster = Cluster::set_up(fast_garbage(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
     swap_disks(&mut cluster, "old", None).await;
     store(&cluster, 0..70).await;
     let_garbage_collection_run(&cluster).await;
@@ -93,7 +94,7 @@ async fn many_orphans_reveal_an_old_index_that_the_log_position_does_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_that_looks_like_a_crash_erases_nothing_until_an_admin_confirms() {
-    let mut cluster = Cluster::set_up(quick(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
+    let mut cluster = Cluster::set_up(fast_garbage(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
     swap_disks(&mut cluster, "old", None).await;
     store(&cluster, 0..2).await;
     // As if the directory had stopped before it sent the next log position.
@@ -127,7 +128,7 @@ async fn store_witnessed(cluster: &Cluster, seed: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_is_detected_after_the_log_has_passed_its_old_position() {
-    let mut cluster = Cluster::set_up(quick(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
+    let mut cluster = Cluster::set_up(fast_garbage(1, 1).with("RINGMASTER__GARBAGE__QUARANTINE", "1s")).await;
     store_witnessed(&cluster, 0).await;
     swap_disks(&mut cluster, "old", None).await;
     store_witnessed(&cluster, 2).await;
@@ -149,7 +150,7 @@ async fn a_rollback_is_detected_after_the_log_has_passed_its_old_position() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_rollbacks_to_one_snapshot_repeat_no_file_id_and_expire_cursors() {
-    let mut cluster = Cluster::set_up(quick(1, 1)).await;
+    let mut cluster = Cluster::set_up(fast_garbage(1, 1)).await;
     cluster.get(0, "/changes?path=/").await;
     store_witnessed(&cluster, 0).await;
     swap_disks(&mut cluster, "first", None).await;
@@ -171,7 +172,7 @@ async fn two_rollbacks_to_one_snapshot_repeat_no_file_id_and_expire_cursors() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_joined_after_the_snapshot_is_readmitted_with_its_copies() {
-    let mut cluster = Cluster::prepare(&quick(1, 3).with("RINGMASTER__REPLICATION__COPIES", "1"));
+    let mut cluster = Cluster::prepare(&fast_garbage(1, 3).with("RINGMASTER__REPLICATION__COPIES", "1"));
     cluster.nodes[0].start();
     cluster.servers[0].start();
     cluster.wait_ready().await;

@@ -1,26 +1,26 @@
 //! The conditions of a request that changes something, translated into what the commit checks.
 //!
-//! A command can require that an entry is absent, exists, or is at one of some versions. Most conditions translate directly. The
-//! others are evaluated against the current entry, and the commit then requires exactly that version: a concurrent change makes
-//! the request fail with 412, and never lets it pass a false condition.
+//! A command can require that an entry is absent, exists, or is at one of some versions. Most conditions translate
+//! directly. The others are evaluated against the current entry, and the commit then requires exactly that version: a
+//! concurrent change makes the request fail with 412, and never lets it pass a false condition.
 
-use super::{Conditions, ETag, Tag, Tags, Verdict};
+use super::{ClientETag, ConditionOutcome, ETag, ETagCondition, RequestConditions};
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::service::files::Target;
+use ringmaster_directory::service::files::StoreTarget;
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::terms::{Etag, LockProof, PathRef, Precondition, Replace};
+use ringmaster_domain::terms::{Etag, LockProof, PathRef, Precondition, ReplaceConditions};
 use ringmaster_domain::{FileId, Version};
 use ringmaster_protocol::problem::Code;
 
 /// The state that a change requires of its target.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Expected {
+pub(crate) enum ExpectedEntry {
     Anything,
     Absent,
     Present(Precondition),
 }
 
-impl Expected {
+impl ExpectedEntry {
     const EXISTS: Self = Self::Present(Precondition { exists: true, one_of: Vec::new() });
 
     fn one_of(tags: impl IntoIterator<Item = ETag>) -> Self {
@@ -58,7 +58,8 @@ impl Expected {
         }
     }
 
-    /// The precondition of a command that needs an existing entry. `Absent` becomes an empty list, which no entry matches.
+    /// The precondition of a command that needs an existing entry. `Absent` becomes an empty list, which no entry
+    /// matches.
     pub(crate) fn precondition(self) -> Option<Precondition> {
         match self {
             Self::Anything => None,
@@ -69,38 +70,38 @@ impl Expected {
 
     /// The target of a write that creates or replaces a file. With `Absent`, an existing file is reported as
     /// `AlreadyExists`, which the caller turns into [`Self::failed`].
-    pub(crate) fn target(self, at: PathRef, lock: Option<LockProof>) -> Target {
+    pub(crate) fn target(self, at: PathRef, lock: Option<LockProof>) -> StoreTarget {
         match self {
-            Self::Absent => Target::New(at),
-            other => Target::Replacing(at, Replace { precondition: other.precondition(), lock }),
+            Self::Absent => StoreTarget::New(at),
+            other => StoreTarget::Replacing(at, ReplaceConditions { precondition: other.precondition(), lock }),
         }
     }
 }
 
-impl Conditions {
+impl RequestConditions {
     /// Translates the conditions, or returns `None` if the result depends on the current entry. `unmodified_since` is
     /// the `If-Unmodified-Since` date in seconds. `If-Modified-Since` and `If-Range` apply only to reads (RFC 9110,
     /// sections 13.1.3 and 13.1.5).
-    pub(crate) fn expected(&self, unmodified_since: Option<u64>) -> Option<Expected> {
+    pub(crate) fn expected(&self, unmodified_since: Option<u64>) -> Option<ExpectedEntry> {
         // A tag that no file can have excludes nothing.
         let excluded: Vec<ETag> = match &self.if_none_match {
-            Some(Tags::Any) if self.if_match.is_some() => return Some(Expected::one_of([])),
-            Some(Tags::Any) => return Some(Expected::Absent),
-            Some(Tags::List(list)) => list.iter().filter_map(Tag::parsed).collect(),
+            Some(ETagCondition::Any) if self.if_match.is_some() => return Some(ExpectedEntry::one_of([])),
+            Some(ETagCondition::Any) => return Some(ExpectedEntry::Absent),
+            Some(ETagCondition::List(list)) => list.iter().filter_map(ClientETag::parsed).collect(),
             None => Vec::new(),
         };
         match &self.if_match {
-            Some(Tags::List(list)) => {
-                let strong = list.iter().filter(|tag| !tag.weak).filter_map(Tag::parsed);
-                Some(Expected::one_of(strong.filter(|tag| !excluded.contains(tag))))
+            Some(ETagCondition::List(list)) => {
+                let strong = list.iter().filter(|tag| !tag.weak).filter_map(ClientETag::parsed);
+                Some(ExpectedEntry::one_of(strong.filter(|tag| !excluded.contains(tag))))
             }
-            Some(Tags::Any) => excluded.is_empty().then_some(Expected::EXISTS),
-            None => (excluded.is_empty() && unmodified_since.is_none()).then_some(Expected::Anything),
+            Some(ETagCondition::Any) => excluded.is_empty().then_some(ExpectedEntry::EXISTS),
+            None => (excluded.is_empty() && unmodified_since.is_none()).then_some(ExpectedEntry::Anything),
         }
     }
 
-    /// Evaluates conditions for which [`Self::expected`] has no translation. `current` is the entry with its `Last-Modified` in
-    /// seconds.
+    /// Evaluates conditions for which [`Self::expected`] has no translation. `current` is the entry with its
+    /// `Last-Modified` in seconds.
     ///
     /// # Errors
     /// When a condition is false.
@@ -108,19 +109,19 @@ impl Conditions {
         &self,
         unmodified_since: Option<u64>,
         current: Option<(&Stat, u64)>,
-    ) -> ApiResult<Expected> {
+    ) -> ApiResult<ExpectedEntry> {
         let Some((stat, modified)) = current else {
-            return Ok(if self.if_match.is_some() { Expected::EXISTS } else { Expected::Absent });
+            return Ok(if self.if_match.is_some() { ExpectedEntry::EXISTS } else { ExpectedEntry::Absent });
         };
         if self.if_match.is_none() && unmodified_since.is_some_and(|since| modified > since) {
-            return Err(Expected::failed());
+            return Err(ExpectedEntry::failed());
         }
         // A directory has no tag for `If-None-Match` to exclude.
-        let Some(content) = &stat.content else { return Ok(Expected::EXISTS) };
+        let Some(content) = &stat.content else { return Ok(ExpectedEntry::EXISTS) };
         let tag = ETag { file_id: stat.file_id, version: content.version };
-        match self.verdict(Some(tag), false) {
-            Verdict::Proceed => Ok(Expected::one_of([tag])),
-            Verdict::NotModified | Verdict::Failed => Err(Expected::failed()),
+        match self.evaluate(Some(tag), false) {
+            ConditionOutcome::Proceed => Ok(ExpectedEntry::one_of([tag])),
+            ConditionOutcome::NotModified | ConditionOutcome::Failed => Err(ExpectedEntry::failed()),
         }
     }
 }

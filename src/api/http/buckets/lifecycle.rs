@@ -1,6 +1,7 @@
 //! Lifecycle rules in the JSON of `aws s3api put-bucket-lifecycle-configuration`, and their dry run.
 //!
-//! Unknown fields are refused, which covers transitions, and a misspelt filter that would widen a rule to the whole bucket.
+//! Unknown fields are refused, which covers transitions, and a misspelt filter that would widen a rule to the whole
+//! bucket.
 
 use axum::Json as Body;
 use serde::de::IgnoredAny;
@@ -13,23 +14,26 @@ use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::WallTime;
 use ringmaster_domain::attributes::NamedText;
-use ringmaster_domain::query::Due;
+use ringmaster_domain::query::DueLifecycleItem;
 use ringmaster_domain::rows::{Lifecycle, LifecycleRule};
-use ringmaster_protocol::api::{parse_time, time};
-use ringmaster_protocol::buckets::{DryRun, Removal, Removals};
+use ringmaster_protocol::api::{format_time, parse_time};
+use ringmaster_protocol::buckets::{LifecycleDryRunRequest, LifecycleRemoval, LifecycleRemovalList};
 
-pub(crate) async fn dry_run(caller: Caller, Json(body): Json<DryRun>) -> HttpResult<Body<Removals>> {
+pub(crate) async fn dry_run(
+    caller: Caller,
+    Json(body): Json<LifecycleDryRunRequest>,
+) -> HttpResult<Body<LifecycleRemovalList>> {
     let bucket = file_ref(&body.bucket())?;
     let rules = parse(body.lifecycle.unwrap_or_default())?.map(row).transpose()?;
     let page = caller.lifecycle_dry_run(bucket, rules, body.cursor).await?;
-    let shown = |due: Due| Removal {
+    let to_json = |due: DueLifecycleItem| LifecycleRemoval {
         action: due.action.name().to_owned(),
         key: due.key,
         version_id: due.version.map(|id| id.to_string()),
         size: due.size,
         rule: due.rule,
     };
-    Ok(Body(Removals { removals: page.due.into_iter().map(shown).collect(), next_cursor: page.next }))
+    Ok(Body(LifecycleRemovalList { removals: page.due.into_iter().map(to_json).collect(), next_cursor: page.next }))
 }
 
 /// Declares an object of optional fields, which are omitted when absent.
@@ -45,20 +49,20 @@ macro_rules! optional_fields {
 
 optional_fields!(Filter {
     prefix: String,
-    tag: Tag,
+    tag: LifecycleTagJson,
     object_size_greater_than: u64,
     object_size_less_than: u64,
     and: And,
 });
-optional_fields!(And { prefix: String, tags: Vec<Tag>, object_size_greater_than: u64, object_size_less_than: u64, });
+optional_fields!(And { prefix: String, tags: Vec<LifecycleTagJson>, object_size_greater_than: u64, object_size_less_than: u64, });
 optional_fields!(Expiration { days: u32, date: String, expired_object_delete_marker: bool });
 optional_fields!(Noncurrent { noncurrent_days: u32, newer_noncurrent_versions: u32 });
 optional_fields!(Abort { days_after_initiation: u32 });
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub(super) struct Document {
-    rules: Vec<Rule>,
+pub(super) struct LifecycleJson {
+    rules: Vec<LifecycleRuleJson>,
     /// The aws CLI prints this with the rules. It has no effect without transitions.
     #[serde(rename = "TransitionDefaultMinimumObjectSize", skip_serializing)]
     _minimum_size: Option<IgnoredAny>,
@@ -66,10 +70,10 @@ pub(super) struct Document {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-struct Rule {
+struct LifecycleRuleJson {
     #[serde(default, rename = "ID")]
     id: String,
-    status: Status,
+    status: LifecycleStatusJson,
     #[serde(skip_serializing_if = "Option::is_none")]
     prefix: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -83,14 +87,14 @@ struct Rule {
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
-enum Status {
+enum LifecycleStatusJson {
     Enabled,
     Disabled,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-struct Tag {
+struct LifecycleTagJson {
     key: String,
     value: String,
 }
@@ -99,12 +103,12 @@ fn is_empty<T: Default + PartialEq>(object: &T) -> bool {
     *object == T::default()
 }
 
-pub(super) fn row(document: Document) -> ApiResult<Lifecycle> {
+pub(super) fn row(document: LifecycleJson) -> ApiResult<Lifecycle> {
     Ok(Lifecycle { rules: document.rules.into_iter().map(rule_row).collect::<ApiResult<_>>()?, ..Default::default() }
         .with_ids())
 }
 
-fn rule_row(rule: Rule) -> ApiResult<LifecycleRule> {
+fn rule_row(rule: LifecycleRuleJson) -> ApiResult<LifecycleRule> {
     let bare_prefix = rule.prefix.is_some();
     if bare_prefix && rule.filter.is_some() {
         return Err(ApiError::invalid("a lifecycle rule has either Prefix or Filter"));
@@ -122,7 +126,7 @@ fn rule_row(rule: Rule) -> ApiResult<LifecycleRule> {
     };
     Ok(LifecycleRule {
         id: rule.id,
-        enabled: rule.status == Status::Enabled,
+        enabled: rule.status == LifecycleStatusJson::Enabled,
         prefix: all.prefix,
         bare_prefix,
         tags: all.tags.into_iter().flatten().map(|tag| NamedText { name: tag.key, value: tag.value }).collect(),
@@ -143,12 +147,13 @@ fn date(text: &str) -> ApiResult<WallTime> {
         .ok_or_else(|| ApiError::invalid("Date must look like 2030-01-31 or 2030-01-31T00:00:00Z"))
 }
 
-pub(super) fn json(lifecycle: Lifecycle) -> Document {
-    Document { rules: lifecycle.rules.into_iter().map(rule_json).collect(), _minimum_size: None }
+pub(super) fn json(lifecycle: Lifecycle) -> LifecycleJson {
+    LifecycleJson { rules: lifecycle.rules.into_iter().map(rule_json).collect(), _minimum_size: None }
 }
 
-fn rule_json(rule: LifecycleRule) -> Rule {
-    let mut tags: Vec<Tag> = rule.tags.into_iter().map(|tag| Tag { key: tag.name, value: tag.value }).collect();
+fn rule_json(rule: LifecycleRule) -> LifecycleRuleJson {
+    let mut tags: Vec<LifecycleTagJson> =
+        rule.tags.into_iter().map(|tag| LifecycleTagJson { key: tag.name, value: tag.value }).collect();
     let (object_size_greater_than, object_size_less_than) = (rule.larger_than, rule.smaller_than);
     let others = [rule.prefix.is_some(), object_size_greater_than.is_some(), object_size_less_than.is_some()];
     let conditions = tags.len() + others.into_iter().filter(|is_set| *is_set).count();
@@ -163,14 +168,14 @@ fn rule_json(rule: LifecycleRule) -> Rule {
             (None, Some(Filter { and, ..Filter::default() }))
         }
     };
-    Rule {
+    LifecycleRuleJson {
         id: rule.id,
-        status: if rule.enabled { Status::Enabled } else { Status::Disabled },
+        status: if rule.enabled { LifecycleStatusJson::Enabled } else { LifecycleStatusJson::Disabled },
         prefix,
         filter,
         expiration: Expiration {
             days: rule.expire_days,
-            date: rule.expire_date.map(time),
+            date: rule.expire_date.map(format_time),
             expired_object_delete_marker: rule.expire_markers,
         },
         noncurrent_version_expiration: Noncurrent {

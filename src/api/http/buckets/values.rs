@@ -10,68 +10,70 @@ use super::{acl, lifecycle};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::attributes::{NamedText, Tags};
-use ringmaster_domain::query::{BucketSettings, ResolvedBucket};
+use ringmaster_domain::query::{BucketSettingsStat, ResolvedBucket};
 use ringmaster_domain::rows::{
     self, BucketChange, Cors, CorsRule, DefaultLock, ObjectLockMode, ObjectLockSettings, Ownership, Versioning,
 };
-use ringmaster_protocol::buckets::{PublicAccessBlock, Setting};
+use ringmaster_protocol::buckets::{BucketSettingName, PublicAccessBlockConfig};
 
 /// The change that gives `setting` this value. Null removes it.
 pub(super) async fn change(
     caller: &Caller,
     bucket: &ResolvedBucket,
-    setting: Setting,
+    setting: BucketSettingName,
     value: Value,
 ) -> ApiResult<BucketChange> {
     Ok(match setting {
-        Setting::Versioning => {
+        BucketSettingName::Versioning => {
             let state = parse(value)?.ok_or_else(|| ApiError::invalid("versioning cannot be removed: suspend it"))?;
             BucketChange::Versioning(match state {
                 VersioningJson::Enabled => Versioning::Enabled,
                 VersioningJson::Suspended => Versioning::Suspended,
             })
         }
-        Setting::ObjectLock => {
+        BucketSettingName::ObjectLock => {
             let lock = parse(value)?.ok_or_else(|| ApiError::invalid("object lock cannot be turned off"))?;
             BucketChange::ObjectLock(lock_row(&lock)?)
         }
-        Setting::Policy => match parse(value)? {
+        BucketSettingName::Policy => match parse(value)? {
             Some(text) => BucketChange::Policy { to: Some(caller.compile_policy(&bucket.name, text).await?) },
             None => BucketChange::Policy { to: None },
         },
-        Setting::Acl => BucketChange::Acl { to: acl::row(caller, bucket.owner_id, value).await? },
-        Setting::Lifecycle => BucketChange::Lifecycle { to: parse(value)?.map(lifecycle::row).transpose()? },
-        Setting::Ownership => BucketChange::Ownership { to: parse(value)?.map(|OwnershipJson(word)| word) },
-        Setting::PublicAccessBlock => BucketChange::PublicAccessBlock { to: parse(value)?.map(block_row) },
-        Setting::Cors => BucketChange::Cors { to: parse(value)?.map(cors_row) },
-        Setting::Tags => {
+        BucketSettingName::Acl => BucketChange::Acl { to: acl::row(caller, bucket.owner_id, value).await? },
+        BucketSettingName::Lifecycle => BucketChange::Lifecycle { to: parse(value)?.map(lifecycle::row).transpose()? },
+        BucketSettingName::Ownership => {
+            BucketChange::Ownership { to: parse(value)?.map(|OwnershipJson(ownership)| ownership) }
+        }
+        BucketSettingName::PublicAccessBlock => BucketChange::PublicAccessBlock { to: parse(value)?.map(block_row) },
+        BucketSettingName::Cors => BucketChange::Cors { to: parse(value)?.map(cors_row) },
+        BucketSettingName::Tags => {
             let tag = |(name, value)| NamedText { name, value };
             let tags: Option<BTreeMap<String, String>> = parse(value)?;
             BucketChange::Tags { to: tags.map(|tags| Tags(tags.into_iter().map(tag).collect())) }
         }
-        Setting::Published if parse(value)? == Some(true) => BucketChange::Publish,
-        Setting::Published => BucketChange::Unpublish,
+        BucketSettingName::Published if parse(value)? == Some(true) => BucketChange::Publish,
+        BucketSettingName::Published => BucketChange::Unpublish,
     })
 }
 
 /// Returns every setting that has a value.
-pub(super) async fn all(caller: &Caller, found: BucketSettings) -> ApiResult<BTreeMap<Setting, Value>> {
+pub(super) async fn all(caller: &Caller, found: BucketSettingsStat) -> ApiResult<BTreeMap<BucketSettingName, Value>> {
     let row = found.bucket.settings;
     let acl = match &row.acl {
         Some(acl) => Some(acl::json(caller, acl).await?),
         None => None,
     };
     let values = [
-        (Setting::Versioning, row.versioning.map(|state| versioning_name(state).into())),
-        (Setting::ObjectLock, row.object_lock.map(|lock| json!(lock_json(lock)))),
-        (Setting::Lifecycle, found.lifecycle.map(|rules| json!(lifecycle::json(rules)))),
-        (Setting::Policy, found.policy.map(|policy| policy.text.into())),
-        (Setting::Acl, acl),
-        (Setting::Ownership, row.ownership.map(|word| json!(OwnershipJson(word)))),
-        (Setting::PublicAccessBlock, row.public_access_block.map(|block| json!(block_json(block)))),
-        (Setting::Cors, found.cors.map(|cors| json!(cors_json(cors)))),
-        (Setting::Tags, found.tags.map(|tags| tags.0.into_iter().map(|tag| (tag.name, tag.value)).collect())),
-        (Setting::Published, row.published.map(|_| true.into())),
+        (BucketSettingName::Versioning, row.versioning.map(|state| versioning_name(state).into())),
+        (BucketSettingName::ObjectLock, row.object_lock.map(|lock| json!(lock_json(lock)))),
+        (BucketSettingName::Lifecycle, found.lifecycle.map(|rules| json!(lifecycle::json(rules)))),
+        (BucketSettingName::Policy, found.policy.map(|policy| policy.text.into())),
+        (BucketSettingName::Acl, acl),
+        (BucketSettingName::Ownership, row.ownership.map(|ownership| json!(OwnershipJson(ownership)))),
+        (BucketSettingName::PublicAccessBlock, row.public_access_block.map(|block| json!(block_json(block)))),
+        (BucketSettingName::Cors, found.cors.map(|cors| json!(cors_json(cors)))),
+        (BucketSettingName::Tags, found.tags.map(|tags| tags.0.into_iter().map(|tag| (tag.name, tag.value)).collect())),
+        (BucketSettingName::Published, row.published.map(|_| true.into())),
     ];
     Ok(values.into_iter().filter_map(|(setting, value)| Some((setting, value?))).collect())
 }
@@ -103,9 +105,9 @@ enum OwnershipNames {
 /// Amazon's `DefaultRetention`. Empty for object lock without a default.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
-struct LockJson {
+struct ObjectLockJson {
     #[serde(skip_serializing_if = "Option::is_none")]
-    mode: Option<ModeJson>,
+    mode: Option<ObjectLockModeJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
     days: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -113,16 +115,16 @@ struct LockJson {
 }
 
 #[derive(Serialize, Deserialize)]
-struct ModeJson(#[serde(with = "ModeNames")] ObjectLockMode);
+struct ObjectLockModeJson(#[serde(with = "ObjectLockModeNames")] ObjectLockMode);
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "ObjectLockMode", rename_all = "UPPERCASE")]
-enum ModeNames {
+enum ObjectLockModeNames {
     Governance,
     Compliance,
 }
 
-fn lock_row(lock: &LockJson) -> ApiResult<ObjectLockSettings> {
+fn lock_row(lock: &ObjectLockJson) -> ApiResult<ObjectLockSettings> {
     let default = match (&lock.mode, lock.days, lock.years) {
         (None, None, None) => None,
         (Some(mode), Some(days), None) => Some(DefaultLock { mode: mode.0, days, years: 0 }),
@@ -132,25 +134,25 @@ fn lock_row(lock: &LockJson) -> ApiResult<ObjectLockSettings> {
     Ok(ObjectLockSettings { default })
 }
 
-fn lock_json(lock: ObjectLockSettings) -> LockJson {
-    let given = |count| (count > 0).then_some(count);
-    lock.default.map_or_else(LockJson::default, |DefaultLock { mode, days, years }| LockJson {
-        mode: Some(ModeJson(mode)),
-        days: given(days),
-        years: given(years),
+fn lock_json(lock: ObjectLockSettings) -> ObjectLockJson {
+    let nonzero = |count| (count > 0).then_some(count);
+    lock.default.map_or_else(ObjectLockJson::default, |DefaultLock { mode, days, years }| ObjectLockJson {
+        mode: Some(ObjectLockModeJson(mode)),
+        days: nonzero(days),
+        years: nonzero(years),
     })
 }
 
-pub(super) const fn block_row(block: PublicAccessBlock) -> rows::PublicAccessBlock {
-    let PublicAccessBlock { block_public_acls, ignore_public_acls, block_public_policy, restrict_public_buckets } =
+pub(super) const fn block_row(block: PublicAccessBlockConfig) -> rows::PublicAccessBlock {
+    let PublicAccessBlockConfig { block_public_acls, ignore_public_acls, block_public_policy, restrict_public_buckets } =
         block;
     rows::PublicAccessBlock { block_public_acls, ignore_public_acls, block_public_policy, restrict_public_buckets }
 }
 
-pub(super) const fn block_json(row: rows::PublicAccessBlock) -> PublicAccessBlock {
+pub(super) const fn block_json(row: rows::PublicAccessBlock) -> PublicAccessBlockConfig {
     let rows::PublicAccessBlock { block_public_acls, ignore_public_acls, block_public_policy, restrict_public_buckets } =
         row;
-    PublicAccessBlock { block_public_acls, ignore_public_acls, block_public_policy, restrict_public_buckets }
+    PublicAccessBlockConfig { block_public_acls, ignore_public_acls, block_public_policy, restrict_public_buckets }
 }
 
 #[derive(Serialize, Deserialize)]

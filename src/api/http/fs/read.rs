@@ -1,4 +1,5 @@
-//! `/fs/read`: a range of a file's current version or of a draft. As with `pread`, a range past the end is short or empty.
+//! `/fs/read`: a range of a file's current version or of a draft. As with `pread`, a range past the end is short or
+//! empty.
 
 use axum::body::Body;
 use axum::http::header;
@@ -17,7 +18,7 @@ use ringmaster_protocol::fs::{MAX_READ_BYTES, SIZE_HEADER, VERSION_HEADER};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ReadQuery {
+pub(crate) struct RangeReadQuery {
     file_id: Option<u64>,
     draft: Option<u64>,
     #[serde(default)]
@@ -25,7 +26,7 @@ pub(crate) struct ReadQuery {
     length: u64,
 }
 
-pub(crate) async fn read(caller: Caller, Query(query): Query<ReadQuery>) -> HttpResult<Response> {
+pub(crate) async fn read(caller: Caller, Query(query): Query<RangeReadQuery>) -> HttpResult<Response> {
     if query.length > MAX_READ_BYTES {
         return Err(ApiError::invalid("length is limited to 64 MiB: read several ranges, or use /read").into());
     }

@@ -2,25 +2,25 @@
 
 use ringmaster_directory::service::files::ChangedInode;
 use ringmaster_domain::FileId;
-use ringmaster_domain::posix::{ChildRef, Inode, InodeKind, Nanos, Posix, PosixChange};
+use ringmaster_domain::posix::{ChildRef, Inode, InodeKind, PosixAttributes, PosixChange, UnixNanos};
 use ringmaster_protocol::fs;
 
-pub(crate) const fn posix(posix: &Posix) -> fs::Posix {
+pub(crate) const fn posix(posix: &PosixAttributes) -> fs::PosixInfo {
     let kind = match posix.kind {
-        InodeKind::File => fs::InodeKind::File,
-        InodeKind::Directory => fs::InodeKind::Directory,
-        InodeKind::Symlink => fs::InodeKind::Symlink,
-        InodeKind::Fifo => fs::InodeKind::Fifo,
-        InodeKind::Socket => fs::InodeKind::Socket,
-        InodeKind::CharDevice => fs::InodeKind::CharDevice,
-        InodeKind::BlockDevice => fs::InodeKind::BlockDevice,
+        InodeKind::File => fs::InodeKindName::File,
+        InodeKind::Directory => fs::InodeKindName::Directory,
+        InodeKind::Symlink => fs::InodeKindName::Symlink,
+        InodeKind::Fifo => fs::InodeKindName::Fifo,
+        InodeKind::Socket => fs::InodeKindName::Socket,
+        InodeKind::CharDevice => fs::InodeKindName::CharDevice,
+        InodeKind::BlockDevice => fs::InodeKindName::BlockDevice,
     };
-    let Posix { mode, uid, gid, rdev, atime, mtime, ctime, .. } = *posix;
-    fs::Posix { kind, mode, uid, gid, rdev, atime_ns: atime.0, mtime_ns: mtime.0, ctime_ns: ctime.0 }
+    let PosixAttributes { mode, uid, gid, rdev, atime, mtime, ctime, .. } = *posix;
+    fs::PosixInfo { kind, mode, uid, gid, rdev, atime_ns: atime.0, mtime_ns: mtime.0, ctime_ns: ctime.0 }
 }
 
-pub(super) fn inode(inode: Inode) -> fs::Inode {
-    fs::Inode {
+pub(super) fn inode(inode: Inode) -> fs::InodeInfo {
+    fs::InodeInfo {
         file_id: inode.file_id.0,
         name: inode.name,
         posix: posix(&inode.posix),
@@ -33,27 +33,34 @@ pub(super) fn inode(inode: Inode) -> fs::Inode {
     }
 }
 
-pub(super) fn changed(changed: ChangedInode) -> fs::Changed {
-    fs::Changed { inode: inode(changed.inode), parents: changed.parents.into_iter().map(inode).collect() }
+pub(super) fn changed(changed: ChangedInode) -> fs::InodeChangeResponse {
+    fs::InodeChangeResponse { inode: inode(changed.inode), parents: changed.parents.into_iter().map(inode).collect() }
 }
 
-pub(super) const fn kind(kind: fs::InodeKind) -> InodeKind {
+pub(super) const fn kind(kind: fs::InodeKindName) -> InodeKind {
     match kind {
-        fs::InodeKind::File => InodeKind::File,
-        fs::InodeKind::Directory => InodeKind::Directory,
-        fs::InodeKind::Symlink => InodeKind::Symlink,
-        fs::InodeKind::Fifo => InodeKind::Fifo,
-        fs::InodeKind::Socket => InodeKind::Socket,
-        fs::InodeKind::CharDevice => InodeKind::CharDevice,
-        fs::InodeKind::BlockDevice => InodeKind::BlockDevice,
+        fs::InodeKindName::File => InodeKind::File,
+        fs::InodeKindName::Directory => InodeKind::Directory,
+        fs::InodeKindName::Symlink => InodeKind::Symlink,
+        fs::InodeKindName::Fifo => InodeKind::Fifo,
+        fs::InodeKindName::Socket => InodeKind::Socket,
+        fs::InodeKindName::CharDevice => InodeKind::CharDevice,
+        fs::InodeKindName::BlockDevice => InodeKind::BlockDevice,
     }
 }
 
-pub(super) fn posix_change(set: fs::PosixChange) -> PosixChange {
-    let fs::PosixChange { mode, uid, gid, atime_ns, mtime_ns, ctime_ns } = set;
-    PosixChange { mode, uid, gid, atime: atime_ns.map(Nanos), mtime: mtime_ns.map(Nanos), ctime: ctime_ns.map(Nanos) }
+pub(super) fn posix_change(set: fs::PosixUpdate) -> PosixChange {
+    let fs::PosixUpdate { mode, uid, gid, atime_ns, mtime_ns, ctime_ns } = set;
+    PosixChange {
+        mode,
+        uid,
+        gid,
+        atime: atime_ns.map(UnixNanos),
+        mtime: mtime_ns.map(UnixNanos),
+        ctime: ctime_ns.map(UnixNanos),
+    }
 }
 
-pub(super) fn child_ref(child: fs::Child) -> ChildRef {
+pub(super) fn child_ref(child: fs::ChildSelector) -> ChildRef {
     ChildRef { parent: FileId(child.parent), name: child.name }
 }

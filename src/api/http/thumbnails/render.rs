@@ -13,7 +13,7 @@ use ringmaster_directory::error::ApiError;
 use ringmaster_protocol::problem::Code;
 
 /// The longer side of a thumbnail: a tile of the web page on a display with two pixels per point.
-const SIDE: u32 = 384;
+const THUMBNAIL_SIDE: u32 = 384;
 const JPEG_QUALITY: u8 = 80;
 /// These three limits admit panoramas and the photos of a 50-megapixel camera.
 const MAX_SIDE: u32 = 30_000;
@@ -33,15 +33,15 @@ pub(super) struct Thumbnail {
 
 /// Why a file has no thumbnail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(super) enum ThumbnailError {
     Unsupported,
     Corrupt,
     TooLarge,
 }
 
-pub(super) type Rendered = Result<Thumbnail, Refusal>;
+pub(super) type ThumbnailResult = Result<Thumbnail, ThumbnailError>;
 
-impl Refusal {
+impl ThumbnailError {
     pub(super) fn error(self) -> ApiError {
         match self {
             Self::Unsupported => ApiError::invalid("thumbnails are available only for JPEG, PNG, GIF and WebP images"),
@@ -59,7 +59,7 @@ impl Refusal {
     }
 }
 
-impl From<ImageError> for Refusal {
+impl From<ImageError> for ThumbnailError {
     fn from(error: ImageError) -> Self {
         match error {
             ImageError::Limits(_) => Self::TooLarge,
@@ -70,15 +70,15 @@ impl From<ImageError> for Refusal {
 }
 
 #[derive(Default)]
-pub(super) struct Renderer {
+pub(super) struct ThumbnailRenderer {
     /// Held while an image of more than [`LARGE_PIXELS`] is in memory.
     large: Mutex<()>,
 }
 
-impl Renderer {
+impl ThumbnailRenderer {
     /// Renders a thumbnail, blocking the thread. The format is detected from the bytes, and the result has none of the
     /// source's metadata.
-    pub(super) fn render(&self, source: &[u8]) -> Rendered {
+    pub(super) fn render(&self, source: &[u8]) -> ThumbnailResult {
         let format = image::guess_format(source)?;
         let mut limits = Limits::default();
         limits.max_alloc = Some(MAX_BUFFER_BYTES);
@@ -88,23 +88,23 @@ impl Renderer {
         let (width, height) = decoder.dimensions();
         let pixels = u64::from(width) * u64::from(height);
         if width.max(height) > MAX_SIDE || pixels > MAX_PIXELS || decoder.total_bytes() > MAX_DECODED_BYTES {
-            return Err(Refusal::TooLarge);
+            return Err(ThumbnailError::TooLarge);
         }
         if pixels == 0 || (format == ImageFormat::WebP && !webp_is_consistent(source, (width, height))) {
-            return Err(Refusal::Corrupt);
+            return Err(ThumbnailError::Corrupt);
         }
         let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
         let _large = (pixels > LARGE_PIXELS).then(|| self.large.lock());
         let mut image = DynamicImage::from_decoder(decoder)?;
-        if width.max(height) > SIDE {
-            image = image.thumbnail(SIDE, SIDE);
+        if width.max(height) > THUMBNAIL_SIDE {
+            image = image.thumbnail(THUMBNAIL_SIDE, THUMBNAIL_SIDE);
         }
         image.apply_orientation(orientation);
         encode(image)
     }
 }
 
-fn encode(image: DynamicImage) -> Rendered {
+fn encode(image: DynamicImage) -> ThumbnailResult {
     let mut bytes = Vec::new();
     let pixels = image.into_rgba8();
     let is_opaque = pixels.pixels().all(|pixel| pixel[3] == u8::MAX);

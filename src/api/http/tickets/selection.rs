@@ -1,11 +1,12 @@
 //! A short encoding of a large selection of one directory's entries, for the URL of a ticket.
 //!
-//! A browser downloads by `GET`, any node must serve the URL, and proxies accept about 8 KiB of it. So the URL describes the
-//! selection by position among the directory's entries, sorted by id: a new entry has a higher id and shifts nothing. Other
-//! changes do shift positions, and a digest of the selected ids detects that.
+//! A browser downloads by `GET`, any node must serve the URL, and proxies accept about 8 KiB of it. So the URL
+//! describes the selection by position among the directory's entries, sorted by id: a new entry has a higher id and
+//! shifts nothing. Other changes do shift positions, and a digest of the selected ids detects that.
 //!
-//! The text is `./` and base64url of the digest and the lengths of alternating unselected and selected runs, in Elias gamma
-//! code. That takes at most 1.5 bits per entry. No list of names starts with `./`, so a node of an older release refuses it.
+//! The text is `./` and base64url of the digest and the lengths of alternating unselected and selected runs, in Elias
+//! gamma code. That takes at most 1.5 bits per entry. No list of names starts with `./`, so a node of an older release
+//! refuses it.
 
 use std::collections::HashSet;
 
@@ -14,7 +15,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::Paging;
+use ringmaster_directory::service::files::PageParams;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{FileId, WallTime};
@@ -24,7 +25,7 @@ use ringmaster_protocol::problem::Code;
 pub(crate) const PREFIX: &str = "./";
 const DIGEST_BYTES: usize = 12;
 /// Entries per listing query.
-pub(crate) const PAGE: usize = 1000;
+pub(crate) const PAGE_SIZE: usize = 1000;
 /// The most entries of a directory that are listed to encode or decode a selection. All of them are held in memory.
 const MAX_LISTED: usize = 200_000;
 
@@ -45,22 +46,22 @@ pub(crate) async fn shorten(caller: &Caller, directory: &Stat, names: &str) -> A
 }
 
 /// The entries that a result of [`shorten`] stands for, sorted by name.
-pub(crate) async fn expand(caller: &Caller, directory: &Stat, text: &str) -> ApiResult<Vec<Entry>> {
+pub(crate) async fn expand(caller: &Caller, directory: &Stat, text: &str) -> ApiResult<Vec<ZipSourceEntry>> {
     let stale = || ApiError::invalid("the selection does not match the directory any more: start the download again");
     let entries = entries_by_id(caller, directory).await?.ok_or_else(stale)?;
     let selected = decode(text, &ids_of(&entries)).ok_or_else(stale)?;
-    let mut entries: Vec<Entry> =
+    let mut entries: Vec<ZipSourceEntry> =
         entries.into_iter().zip(selected).filter_map(|(entry, is_selected)| is_selected.then_some(entry)).collect();
     entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     Ok(entries)
 }
 
 /// `None` if the directory has more than [`MAX_LISTED`] entries.
-async fn entries_by_id(caller: &Caller, directory: &Stat) -> ApiResult<Option<Vec<Entry>>> {
+async fn entries_by_id(caller: &Caller, directory: &Stat) -> ApiResult<Option<Vec<ZipSourceEntry>>> {
     let (mut entries, mut cursor) = (Vec::new(), Some(None));
     while let Some(from) = cursor {
-        let page = caller.list(FileRef::Id(directory.file_id), Paging { cursor: from, limit: PAGE }).await?;
-        entries.extend(page.stats.iter().map(Entry::of));
+        let page = caller.list(FileRef::Id(directory.file_id), PageParams { cursor: from, limit: PAGE_SIZE }).await?;
+        entries.extend(page.stats.iter().map(ZipSourceEntry::of));
         if entries.len() > MAX_LISTED {
             return Ok(None);
         }
@@ -70,12 +71,12 @@ async fn entries_by_id(caller: &Caller, directory: &Stat) -> ApiResult<Option<Ve
     Ok(Some(entries))
 }
 
-fn ids_of(entries: &[Entry]) -> Vec<FileId> {
+fn ids_of(entries: &[ZipSourceEntry]) -> Vec<FileId> {
     entries.iter().map(|entry| entry.file_id).collect()
 }
 
 /// A file or directory of an archive.
-pub(crate) struct Entry {
+pub(crate) struct ZipSourceEntry {
     pub(crate) file_id: FileId,
     /// The name in the archive. A directory's name ends with `/`.
     pub(crate) name: String,
@@ -83,7 +84,7 @@ pub(crate) struct Entry {
     pub(crate) modified_at: WallTime,
 }
 
-impl Entry {
+impl ZipSourceEntry {
     pub(crate) fn of(stat: &Stat) -> Self {
         let (name, is_directory) = (name_of(stat).to_owned(), stat.content.is_none());
         Self { file_id: stat.file_id, name, is_directory, modified_at: stat.modified_at }
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_text_is_refused() {
+    fn fuzz_malformed_text_is_refused() {
         let (ids, selected) = (ids(4), vec![true, false, true, true]);
         let endless = format!("{PREFIX}{}{}", "A".repeat(100), "_".repeat(100));
         assert_eq!(decode(&endless, &ids), None);

@@ -7,8 +7,8 @@ use crate::error::HttpResult;
 use crate::http::request::{Query, file_ref, paging};
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::ExtentStat;
-use ringmaster_protocol::api::{FileName, ReplicaInfo, ReplicaRole};
-use ringmaster_protocol::uploads::{ExtentInfo, Extents};
+use ringmaster_protocol::api::{FileSelector, ReplicaInfo, ReplicaRole};
+use ringmaster_protocol::uploads::{ExtentInfo, ExtentList};
 
 #[derive(Deserialize)]
 pub(crate) struct ExtentsQuery {
@@ -19,14 +19,14 @@ pub(crate) struct ExtentsQuery {
     limit: Option<usize>,
 }
 
-pub(crate) async fn extents(caller: Caller, Query(asked): Query<ExtentsQuery>) -> HttpResult<ResponseBody<Extents>> {
-    let page = paging(asked.cursor, asked.limit)?;
-    let file = file_ref(&FileName { file_id: asked.file_id, path: asked.path, owner: asked.owner })?;
+pub(crate) async fn extents(caller: Caller, Query(query): Query<ExtentsQuery>) -> HttpResult<ResponseBody<ExtentList>> {
+    let page = paging(query.cursor, query.limit)?;
+    let file = file_ref(&FileSelector { file_id: query.file_id, path: query.path, owner: query.owner })?;
     let page = caller.extents(file, page).await?;
-    Ok(ResponseBody(Extents { extents: page.extents.iter().map(shown).collect(), next_cursor: page.next }))
+    Ok(ResponseBody(ExtentList { extents: page.extents.iter().map(to_json).collect(), next_cursor: page.next }))
 }
 
-fn shown(found: &ExtentStat) -> ExtentInfo {
+fn to_json(found: &ExtentStat) -> ExtentInfo {
     let counts = |id| found.counted.contains(&id);
     let replicas = &found.extent.replicas;
     let primary = replicas.iter().position(|replica| counts(replica.server_id)).unwrap_or(0);

@@ -6,35 +6,35 @@ use base64::prelude::BASE64_STANDARD;
 
 use crate::http::request::{check_new, file_ref, precondition};
 use ringmaster_directory::error::{ApiError, ApiResult};
-use ringmaster_directory::service::files::{Target, path_ref};
-use ringmaster_domain::attributes::{Attributes, NamedText};
+use ringmaster_directory::service::files::{StoreTarget, path_ref};
+use ringmaster_domain::attributes::{NamedText, VersionAttributes};
 use ringmaster_domain::terms::LockProof;
-use ringmaster_protocol::uploads::{METADATA, Target as Named};
+use ringmaster_protocol::uploads::{METADATA, UploadTargetQuery as Named};
 
 /// The keys that have a meaning here. Their values are text; those of other keys may be binary.
 const KEYS: [&str; 9] =
     ["path", "filename", "file_id", "owner", "update", "lock_token", "content_type", "filetype", "mtime"];
 /// The longest header that is stored for `HEAD`, in bytes. The attributes of a file have 8 KiB in all.
-const MAX_STORED: usize = 4096;
+const MAX_STORED_BYTES: usize = 4096;
 
 /// `Upload-Metadata`: keys, each with a value in base64 or none.
-pub(super) struct Metadata {
+pub(super) struct TusMetadata {
     /// The decoded values of the keys in [`KEYS`].
     values: Vec<(String, String)>,
     /// The header as it was sent, without the lock token, which is a secret.
-    public: String,
+    redacted: String,
 }
 
-impl Metadata {
+impl TusMetadata {
     pub(super) fn read(headers: &HeaderMap) -> ApiResult<Self> {
         let invalid = || ApiError::invalid("Upload-Metadata is not valid: send `key base64,key base64`");
-        let (mut values, mut public) = (Vec::<(String, String)>::new(), Vec::new());
+        let (mut values, mut redacted) = (Vec::<(String, String)>::new(), Vec::new());
         for line in headers.get_all(METADATA) {
             for pair in line.to_str().map_err(|_| invalid())?.split(',') {
                 let (key, value) = pair.trim().split_once(' ').unwrap_or((pair.trim(), ""));
                 let bytes = BASE64_STANDARD.decode(value.trim()).map_err(|_| invalid())?;
                 if key != "lock_token" {
-                    public.push(pair);
+                    redacted.push(pair);
                 }
                 if !KEYS.contains(&key) {
                     continue;
@@ -47,7 +47,7 @@ impl Metadata {
                 values.push((key.to_owned(), value));
             }
         }
-        Ok(Self { values, public: public.join(",").replace('\t', " ").trim().to_owned() })
+        Ok(Self { values, redacted: redacted.join(",").replace('\t', " ").trim().to_owned() })
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
@@ -56,12 +56,12 @@ impl Metadata {
 
     /// The headers to store with the upload, so that `HEAD` can return its metadata.
     pub(super) fn to_stored(&self) -> Vec<NamedText> {
-        let fits = (1..=MAX_STORED).contains(&self.public.len());
-        fits.then(|| NamedText { name: METADATA.to_owned(), value: self.public.clone() }).into_iter().collect()
+        let fits = (1..=MAX_STORED_BYTES).contains(&self.redacted.len());
+        fits.then(|| NamedText { name: METADATA.to_owned(), value: self.redacted.clone() }).into_iter().collect()
     }
 
     /// The header that [`Self::to_stored`] has stored.
-    pub(super) fn stored(attributes: Option<&Attributes>) -> Option<&str> {
+    pub(super) fn stored(attributes: Option<&VersionAttributes>) -> Option<&str> {
         attributes?.headers.iter().find(|header| header.name == METADATA).map(|header| header.value.as_str())
     }
 
@@ -70,36 +70,36 @@ impl Metadata {
     }
 
     /// Returns the query's target, or the metadata's if the query names none. Third-party clients send `filename`.
-    pub(super) fn named(&self, mut named: Named) -> ApiResult<Named> {
-        if named.path.is_none() && named.file_id.is_none() {
-            named.owner = named.owner.or_else(|| self.get("owner").map(str::to_owned));
-            named.path = self.get("path").map(str::to_owned);
-            if let Some(name) = self.get("filename").filter(|_| named.path.is_none()) {
-                named.path = Some(format!("/{}", name.trim_start_matches('/')));
+    pub(super) fn merged_target(&self, mut merged_target: Named) -> ApiResult<Named> {
+        if merged_target.path.is_none() && merged_target.file_id.is_none() {
+            merged_target.owner = merged_target.owner.or_else(|| self.get("owner").map(str::to_owned));
+            merged_target.path = self.get("path").map(str::to_owned);
+            if let Some(name) = self.get("filename").filter(|_| merged_target.path.is_none()) {
+                merged_target.path = Some(format!("/{}", name.trim_start_matches('/')));
             }
-            if let Some(id) = self.get("file_id").filter(|_| named.path.is_none()) {
+            if let Some(id) = self.get("file_id").filter(|_| merged_target.path.is_none()) {
                 let id = id.parse();
-                named.file_id =
+                merged_target.file_id =
                     Some(id.map_err(|_| ApiError::invalid("the file_id in Upload-Metadata is not a number"))?);
             }
         }
-        named.update |= self.get("update") == Some("true");
-        Ok(named)
+        merged_target.update |= self.get("update") == Some("true");
+        Ok(merged_target)
     }
 }
 
-pub(super) fn target(named: &Named, headers: &HeaderMap, lock: Option<LockProof>) -> ApiResult<Target> {
-    if named.update {
-        return Ok(Target::Version { file: file_ref(&named.file())?, precondition: precondition(headers)?, lock });
+pub(super) fn target(query: &Named, headers: &HeaderMap, lock: Option<LockProof>) -> ApiResult<StoreTarget> {
+    if query.update {
+        return Ok(StoreTarget::Version { file: file_ref(&query.file())?, precondition: precondition(headers)?, lock });
     }
     check_new(headers)?;
-    if named.file_id.is_some() {
+    if query.file_id.is_some() {
         return Err(ApiError::invalid("a new file is identified by its path: omit file_id, or send update=true"));
     }
-    let path = named.path.as_deref().ok_or_else(|| {
+    let path = query.path.as_deref().ok_or_else(|| {
         ApiError::invalid("no path is specified: send path=… in the query, or `path` or `filename` in Upload-Metadata")
     })?;
-    Ok(Target::New(path_ref(path, named.owner.as_deref())?))
+    Ok(StoreTarget::New(path_ref(path, query.owner.as_deref())?))
 }
 
 #[cfg(test)]
@@ -109,19 +109,19 @@ mod tests {
     use super::*;
     use ringmaster_testkit::fuzz::try_bytes;
 
-    fn read(value: &[u8]) -> Option<Metadata> {
+    fn read(value: &[u8]) -> Option<TusMetadata> {
         let value = HeaderValue::from_bytes(value).ok()?;
         let name = HeaderName::from_bytes(METADATA.as_bytes()).expect("a name");
-        Metadata::read(&HeaderMap::from_iter([(name, value)])).ok()
+        TusMetadata::read(&HeaderMap::from_iter([(name, value)])).ok()
     }
 
     #[test]
-    fn metadata_that_is_bent() {
+    fn fuzz_upload_metadata() {
         let valid = ["filename aG9saWRheS5tcDQ=,filetype dmlkZW8vbXA0,is_confidential", "path L2E=, update dHJ1ZQ=="];
         try_bytes(&valid, |bytes| {
             let Some(metadata) = read(bytes) else { return };
-            drop(metadata.named(Named::default()));
-            let again = read(metadata.public.as_bytes()).expect("what is stored can be read");
+            drop(metadata.merged_target(Named::default()));
+            let again = read(metadata.redacted.as_bytes()).expect("what is stored can be read");
             assert_eq!((again.get("path"), again.get("lock_token")), (metadata.get("path"), None));
         });
     }
@@ -130,7 +130,7 @@ mod tests {
     fn only_known_keys_must_be_text_and_unambiguous() {
         let metadata = read(b"hash /w==, lock_token c2VjcmV0,path L2E=").expect("binary values are allowed");
         assert_eq!((metadata.get("path"), metadata.get("lock_token")), (Some("/a"), Some("secret")));
-        assert_eq!(metadata.public, "hash /w==,path L2E=");
+        assert_eq!(metadata.redacted, "hash /w==,path L2E=");
         assert!(read(b"path /w==").is_none() && read(b"path L2E=,path L2I=").is_none());
     }
 }

@@ -9,45 +9,48 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 
 use super::metadata::target;
-use super::{Page, conditions, known_id, text};
+use super::{UploadPageQuery, conditions, parse_upload_id, text};
 use crate::error::HttpResult;
 use crate::headers::dates::mtime;
-use crate::http::body::{check_codings, checked_content_type, told};
-use crate::http::digests::Digests;
+use crate::http::body::{check_codings, checked_content_type, with_string_errors};
+use crate::http::digests::RequestDigests;
 use crate::http::linger::linger;
-use crate::http::request::{Json, Keyed, LockHeader, Query, paging, parse_query};
-use crate::http::routing::content_length;
+use crate::http::request::{Json, KeyedCaller, LockHeader, Query, paging, parse_query};
 use crate::http::view;
+use crate::http::write_routing::content_length;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_directory::service::caller::Caller;
-use ringmaster_directory::service::files::{Described, NewPart, check_became};
-use ringmaster_domain::query::PartsStat;
+use ringmaster_directory::service::files::{ContentMetadata, PartRequest, check_completed_target};
+use ringmaster_domain::query::MultipartUploadStat;
 use ringmaster_domain::rows::PartDigest;
-use ringmaster_domain::terms::{FileRef, Purpose};
+use ringmaster_domain::terms::{FileRef, UploadPurpose};
 use ringmaster_domain::{ContentId, Sha256};
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::uploads::{BeginParts, CompleteParts, PartInfo, PartsInfo, PartsPage, Target as Named};
+use ringmaster_protocol::uploads::{
+    BeginPartsRequest, CompletePartsRequest, MultipartUploadInfo, PartInfo, PartListResponse,
+    UploadTargetQuery as Named,
+};
 
 pub(crate) async fn begin(
-    Keyed(caller): Keyed,
+    KeyedCaller(caller): KeyedCaller,
     lock: LockHeader,
     headers: HeaderMap,
-    Json(asked): Json<BeginParts>,
+    Json(request): Json<BeginPartsRequest>,
 ) -> HttpResult<Response> {
-    let BeginParts { file_id, path, owner, update, content_type, lock_token } = asked;
-    let named = Named { file_id, path, owner, update };
-    let (caller, lock) = lock.shown_by(caller, lock_token);
-    let target = target(&named, &headers, lock)?;
-    let described = Described::changed_at(checked_content_type(&content_type)?, mtime(&headers));
-    let begun = caller.begin_parts(&target, described).await?;
-    let mut response = (StatusCode::CREATED, ResponseBody(shown(&begun))).into_response();
-    response.headers_mut().insert(header::LOCATION, text(format!("/uploads/parts/{}", begun.upload_id))?);
+    let BeginPartsRequest { file_id, path, owner, update, content_type, lock_token } = request;
+    let target_query = Named { file_id, path, owner, update };
+    let (caller, lock) = lock.attach_to(caller, lock_token);
+    let target = target(&target_query, &headers, lock)?;
+    let metadata = ContentMetadata::with_mtime(checked_content_type(&content_type)?, mtime(&headers));
+    let upload = caller.begin_parts(&target, metadata).await?;
+    let mut response = (StatusCode::CREATED, ResponseBody(to_json(&upload))).into_response();
+    response.headers_mut().insert(header::LOCATION, text(format!("/uploads/parts/{}", upload.upload_id))?);
     Ok(response)
 }
 
 #[derive(Deserialize)]
-struct Numbered {
+struct PartNumberQuery {
     part: Option<String>,
 }
 
@@ -64,8 +67,8 @@ pub(crate) async fn put(
             return Err(error.into());
         }
     };
-    let mut stream = digests.check(told(body.into_data_stream()));
-    match caller.put_part(part, Described::default(), &mut stream).await {
+    let mut stream = digests.check(with_string_errors(body.into_data_stream()));
+    match caller.put_part(part, ContentMetadata::default(), &mut stream).await {
         Ok(stored) => Ok(ResponseBody(PartInfo {
             part: part.number,
             size: stored.size,
@@ -79,23 +82,27 @@ pub(crate) async fn put(
     }
 }
 
-async fn read_part(caller: &Caller, id: &str, parts: &Parts) -> ApiResult<(NewPart, Digests)> {
-    let upload_id = known_id(caller, id).await?;
+async fn read_part(caller: &Caller, id: &str, parts: &Parts) -> ApiResult<(PartRequest, RequestDigests)> {
+    let upload_id = parse_upload_id(caller, id).await?;
     check_codings(&parts.headers)?;
-    let asked: Numbered = parse_query(&parts.uri)?;
+    let request: PartNumberQuery = parse_query(&parts.uri)?;
     let number =
-        asked.part.as_deref().ok_or_else(|| ApiError::invalid("no part is specified: send part=… (1 to 10000)"))?;
+        request.part.as_deref().ok_or_else(|| ApiError::invalid("no part is specified: send part=… (1 to 10000)"))?;
     let number: u32 =
         number.parse().map_err(|_| ApiError::invalid("the part number is missing: send part=… (1 to 10000)"))?;
     if let Some(purpose) = purpose_if_conditional(caller, upload_id, &parts.headers).await? {
         conditions::check_repeated(&purpose, &parts.headers)?;
     }
-    let digests = Digests::of(&parts.headers)?;
-    Ok((NewPart { upload_id, number, length: content_length(&parts.headers), digest: digests.sha256() }, digests))
+    let digests = RequestDigests::of(&parts.headers)?;
+    Ok((PartRequest { upload_id, number, length: content_length(&parts.headers), digest: digests.sha256() }, digests))
 }
 
 /// Returns an upload's purpose, if the request has conditions and the upload is still open.
-async fn purpose_if_conditional(caller: &Caller, id: ContentId, headers: &HeaderMap) -> ApiResult<Option<Purpose>> {
+async fn purpose_if_conditional(
+    caller: &Caller,
+    id: ContentId,
+    headers: &HeaderMap,
+) -> ApiResult<Option<UploadPurpose>> {
     if !conditions::is_conditional(headers) {
         return Ok(None);
     }
@@ -109,40 +116,40 @@ async fn purpose_if_conditional(caller: &Caller, id: ContentId, headers: &Header
 pub(crate) async fn list(
     caller: Caller,
     Path(id): Path<String>,
-    Query(asked): Query<Page>,
-) -> HttpResult<ResponseBody<PartsPage>> {
-    let id = known_id(&caller, &id).await?;
-    let page = caller.parts(id, paging(asked.cursor, asked.limit)?).await?;
+    Query(request): Query<UploadPageQuery>,
+) -> HttpResult<ResponseBody<PartListResponse>> {
+    let id = parse_upload_id(&caller, &id).await?;
+    let page = caller.parts(id, paging(request.cursor, request.limit)?).await?;
     let parts = page.parts.iter().map(|(number, part)| PartInfo {
         part: *number,
         size: part.size,
         sha256: part.sha256.to_string(),
         put_at: Some(view::time(part.put_at)),
     });
-    Ok(ResponseBody(PartsPage { upload: shown(&page.upload), parts: parts.collect(), next_cursor: page.next }))
+    Ok(ResponseBody(PartListResponse { upload: to_json(&page.upload), parts: parts.collect(), next_cursor: page.next }))
 }
 
 pub(crate) async fn complete(
-    Keyed(caller): Keyed,
+    KeyedCaller(caller): KeyedCaller,
     lock: LockHeader,
     headers: HeaderMap,
     Path(id): Path<String>,
-    Json(asked): Json<CompleteParts>,
-) -> HttpResult<ResponseBody<api::Stat>> {
-    let upload_id = known_id(&caller, &id).await?;
-    let CompleteParts { parts, file_id, path, owner, update, lock_token } = asked;
-    let named = Named { file_id, path, owner, update };
-    let (caller, lock) = lock.shown_by(caller, lock_token);
-    let target = if named != Named::default() {
-        Some(target(&named, &headers, lock)?)
+    Json(request): Json<CompletePartsRequest>,
+) -> HttpResult<ResponseBody<api::EntryInfo>> {
+    let upload_id = parse_upload_id(&caller, &id).await?;
+    let CompletePartsRequest { parts, file_id, path, owner, update, lock_token } = request;
+    let target_query = Named { file_id, path, owner, update };
+    let (caller, lock) = lock.attach_to(caller, lock_token);
+    let target = if target_query != Named::default() {
+        Some(target(&target_query, &headers, lock)?)
     } else if let Some(purpose) = purpose_if_conditional(&caller, upload_id, &headers).await? {
-        conditions::finishing(&purpose, &headers)?
+        conditions::finish_target(&purpose, &headers)?
     } else {
         None
     };
     let list = parts.iter().map(|part| Ok((part.part, PartDigest::Sha256(digest(part.part, &part.sha256)?))));
     let stat = caller.complete_parts(upload_id, list.collect::<ApiResult<_>>()?, None, target.clone()).await?;
-    Ok(ResponseBody(view::stat(&check_became(stat, target.as_ref())?)))
+    Ok(ResponseBody(view::stat(&check_completed_target(stat, target.as_ref())?)))
 }
 
 fn digest(number: u32, text: &str) -> ApiResult<Sha256> {
@@ -156,10 +163,10 @@ fn digest(number: u32, text: &str) -> ApiResult<Sha256> {
     Ok(Sha256(bytes))
 }
 
-fn shown(found: &PartsStat) -> PartsInfo {
+fn to_json(found: &MultipartUploadStat) -> MultipartUploadInfo {
     let upload = &found.upload;
-    let (file_id, at, update) = named(&upload.purpose);
-    PartsInfo {
+    let (file_id, at, update) = target_fields(&upload.purpose);
+    MultipartUploadInfo {
         upload_id: found.upload_id.to_string(),
         parts: found.parts.count,
         bytes: found.parts.bytes,
@@ -174,11 +181,13 @@ fn shown(found: &PartsStat) -> PartsInfo {
 }
 
 /// Returns an upload's target: its file id or path, and whether it updates an existing file.
-pub(super) fn named(purpose: &Purpose) -> (Option<u64>, Option<&ringmaster_domain::terms::PathRef>, bool) {
+pub(super) fn target_fields(
+    purpose: &UploadPurpose,
+) -> (Option<u64>, Option<&ringmaster_domain::terms::PathRef>, bool) {
     match purpose {
-        Purpose::Write { at, .. } => (None, Some(at), false),
-        Purpose::Update { file: FileRef::Path(at), .. } => (None, Some(at), true),
-        Purpose::Update { file: FileRef::Id(id), .. } => (Some(id.0), None, true),
-        Purpose::Restore { .. } | Purpose::Part { .. } => (None, None, false),
+        UploadPurpose::Write { at, .. } => (None, Some(at), false),
+        UploadPurpose::Update { file: FileRef::Path(at), .. } => (None, Some(at), true),
+        UploadPurpose::Update { file: FileRef::Id(id), .. } => (Some(id.0), None, true),
+        UploadPurpose::Restore { .. } | UploadPurpose::Part { .. } => (None, None, false),
     }
 }

@@ -1,16 +1,16 @@
 //! The body of a tus request that comes with a digest.
 //!
-//! An upload keeps its bytes as they arrive, so a mismatch at the end could not be undone. Such a body is therefore held in
-//! memory and verified first.
+//! An upload keeps its bytes as they arrive, so a mismatch at the end could not be undone. Such a body is therefore
+//! held in memory and verified first.
 
 use axum::body::Body;
 use axum::http::HeaderMap;
 use futures_util::StreamExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::http::digests::Digests;
-use crate::http::linger::Lingering;
-use crate::http::routing::content_length;
+use crate::http::digests::RequestDigests;
+use crate::http::linger::DrainOnDropBody;
+use crate::http::write_routing::content_length;
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
@@ -21,19 +21,19 @@ const MAX_BYTES: u32 = 32 << 20;
 static MEMORY: Semaphore = Semaphore::const_new(4 * MAX_BYTES as usize);
 
 /// A body that matches its digests, if it has any.
-pub(super) struct Verified {
+pub(super) struct VerifiedTusBody {
     pub(super) body: Body,
     /// Keep this until the body has been stored.
     pub(super) memory: Option<SemaphorePermit<'static>>,
 }
 
-impl Verified {
+impl VerifiedTusBody {
     pub(super) async fn read(body: Body, headers: &HeaderMap) -> ApiResult<Self> {
-        let digests = Digests::of(headers);
-        if digests.as_ref().is_ok_and(Digests::is_empty) {
+        let digests = RequestDigests::of(headers);
+        if digests.as_ref().is_ok_and(RequestDigests::is_empty) {
             return Ok(Self { body, memory: None });
         }
-        let mut body = Lingering::new(body, headers);
+        let mut body = DrainOnDropBody::new(body, headers);
         let digests = digests?;
         let length = content_length(headers).unwrap_or(MAX_BYTES.into());
         let length = u32::try_from(length).ok().filter(|length| *length <= MAX_BYTES).ok_or_else(too_large)?;
@@ -41,14 +41,14 @@ impl Verified {
             ApiError::new(Code::Overloaded, "this node is verifying too many chunks: try again in a moment")
         })?;
         let mut bytes = Vec::with_capacity(length as usize);
-        while let Some(piece) = body.next().await {
-            let piece = piece.map_err(|error| {
+        while let Some(chunk) = body.next().await {
+            let chunk = chunk.map_err(|error| {
                 ApiError::invalid("the body ended before it could be verified: send it again").because(error)
             })?;
-            if bytes.len() + piece.len() > length as usize {
+            if bytes.len() + chunk.len() > length as usize {
                 return Err(too_large());
             }
-            bytes.extend_from_slice(&piece);
+            bytes.extend_from_slice(&chunk);
         }
         let verifying = task::spawn_blocking(move || digests.verify(&bytes).map(|()| bytes));
         Ok(Self { body: Body::from(verifying.await.map_err(ApiError::internal)??), memory: Some(memory) })

@@ -1,15 +1,15 @@
 //! Entry names that are safe to extract on Windows.
 //!
-//! Anybody who may write to a shared folder chooses its names, and an extractor that trusts `..\a` or `C:a` writes outside
-//! its folder.
+//! Anybody who may write to a shared folder chooses its names, and an extractor that trusts `..\a` or `C:a` writes
+//! outside its folder.
 
 use std::collections::HashSet;
 
 /// Names of devices, with any extension. `COM` and `LPT` followed by a digit are devices too.
 const DEVICES: [&str; 6] = ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"];
 
-/// The names in the archive for the entries of one directory, in the same order. A safe name never changes, and a changed
-/// one is numbered if it would collide with another.
+/// The names in the archive for the entries of one directory, in the same order. A safe name never changes, and a
+/// changed one is numbered if it would collide with another.
 pub(super) fn portable(names: &[&str]) -> Vec<String> {
     let mut safe: Vec<String> = names.iter().map(|name| sanitize(name)).collect();
     let unchanged = safe.iter().zip(names).filter(|(safe, name)| safe.as_str() == **name);

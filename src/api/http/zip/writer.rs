@@ -1,8 +1,9 @@
 //! Writes a zip archive as a stream (PKWARE's APPNOTE 6.3).
 //!
-//! The CRC of an entry is known only after its bytes, so it goes into a data descriptor. Streaming readers such as Java's
-//! `ZipInputStream` accept a descriptor only after deflated data, which marks its own end. Files are therefore deflate
-//! streams of stored blocks (RFC 1951, section 3.2.4): five extra bytes per 64 KiB, and no time spent on compression.
+//! The CRC of an entry is known only after its bytes, so it goes into a data descriptor. Streaming readers such as
+//! Java's `ZipInputStream` accept a descriptor only after deflated data, which marks its own end. Files are therefore
+//! deflate streams of stored blocks (RFC 1951, section 3.2.4): five extra bytes per 64 KiB, and no time spent on
+//! compression.
 
 use bytes::{BufMut, Bytes};
 use crc_fast::{CrcAlgorithm, Digest};
@@ -10,7 +11,7 @@ use crc_fast::{CrcAlgorithm, Digest};
 use ringmaster_domain::WallTime;
 
 /// The most bytes in a stored deflate block, and the length of its header.
-const BLOCK: u64 = 0xffff;
+const MAX_BLOCK_BYTES: u64 = 0xffff;
 const BLOCK_HEADER: u64 = 5;
 /// In a 32-bit field, this value refers to the ZIP64 record.
 const ZIP64_MARK: u64 = 0xffff_ffff;
@@ -30,24 +31,24 @@ pub(super) enum ZipError {
 
 /// An archive that is being written.
 #[derive(Default)]
-pub(super) struct Writer {
+pub(super) struct ZipWriter {
     /// Buffered output. `taken` counts the bytes that precede it.
     pending: Vec<u8>,
     taken: u64,
     central_directory: Vec<u8>,
     entries: u64,
-    open: Option<OpenFile>,
+    open: Option<OpenZipFile>,
 }
 
-struct OpenFile {
-    entry: Entry,
+struct OpenZipFile {
+    entry: ZipEntryHeader,
     crc: Digest,
     /// The bytes still to be written to the file, and to its current block.
     left: u64,
     left_in_block: u64,
 }
 
-struct Entry {
+struct ZipEntryHeader {
     name: String,
     modified_at: WallTime,
     /// `None` for a directory.
@@ -55,10 +56,10 @@ struct Entry {
     offset: u64,
 }
 
-impl Entry {
+impl ZipEntryHeader {
     /// The data blocks are followed by an empty final block.
     fn compressed_size(&self) -> u64 {
-        self.size.map_or(0, |size| size + (size.div_ceil(BLOCK) + 1) * BLOCK_HEADER)
+        self.size.map_or(0, |size| size + (size.div_ceil(MAX_BLOCK_BYTES) + 1) * BLOCK_HEADER)
     }
 
     /// Whether the data descriptor has 64-bit sizes. Java expects them only if the sizes do not fit into 32 bits.
@@ -66,8 +67,8 @@ impl Entry {
         self.compressed_size() > ZIP64_MARK
     }
 
-    /// Writes the fields that the local and the central header share. `zip64` holds the values of the ZIP64 extra field.
-    /// Returns the extra fields, which follow the name.
+    /// Writes the fields that the local and the central header share. `zip64` holds the values of the ZIP64 extra
+    /// field. Returns the extra fields, which follow the name.
     fn put_shared_fields(&self, out: &mut Vec<u8>, crc: u32, sizes: [u64; 2], zip64: &[u64]) -> Vec<u8> {
         let mut extra = Vec::new();
         if !zip64.is_empty() {
@@ -95,7 +96,7 @@ impl Entry {
     }
 }
 
-impl Writer {
+impl ZipWriter {
     /// Adds a directory, whose name ends with `/`.
     pub(super) fn add_directory(&mut self, name: &str, modified_at: WallTime) -> Result<(), ZipError> {
         let entry = self.begin(name, modified_at, None)?;
@@ -107,7 +108,7 @@ impl Writer {
     pub(super) fn start_file(&mut self, name: &str, modified_at: WallTime, size: u64) -> Result<(), ZipError> {
         let entry = self.begin(name, modified_at, Some(size))?;
         self.open =
-            Some(OpenFile { entry, crc: Digest::new(CrcAlgorithm::Crc32IsoHdlc), left: size, left_in_block: 0 });
+            Some(OpenZipFile { entry, crc: Digest::new(CrcAlgorithm::Crc32IsoHdlc), left: size, left_in_block: 0 });
         Ok(())
     }
 
@@ -116,7 +117,7 @@ impl Writer {
         file.crc.update(bytes);
         while !bytes.is_empty() {
             if file.left_in_block == 0 {
-                file.left_in_block = file.left.min(BLOCK);
+                file.left_in_block = file.left.min(MAX_BLOCK_BYTES);
                 put_block_header(&mut self.pending, false, file.left_in_block as u16);
             }
             let (piece, rest) = bytes.split_at(bytes.len().min(file.left_in_block as usize));
@@ -129,7 +130,8 @@ impl Writer {
     }
 
     pub(super) fn end_file(&mut self) -> Result<(), ZipError> {
-        let OpenFile { entry, crc, .. } = self.open.take().filter(|file| file.left == 0).ok_or(ZipError::WrongSize)?;
+        let OpenZipFile { entry, crc, .. } =
+            self.open.take().filter(|file| file.left == 0).ok_or(ZipError::WrongSize)?;
         let (out, crc) = (&mut self.pending, crc.finalize() as u32);
         put_block_header(out, true, 0);
         out.put_slice(b"PK\x07\x08");
@@ -182,9 +184,9 @@ impl Writer {
     }
 
     /// Writes the local header of an entry.
-    fn begin(&mut self, name: &str, modified_at: WallTime, size: Option<u64>) -> Result<Entry, ZipError> {
+    fn begin(&mut self, name: &str, modified_at: WallTime, size: Option<u64>) -> Result<ZipEntryHeader, ZipError> {
         u16::try_from(name.len()).map_err(|_| ZipError::LongName)?;
-        let entry = Entry { name: name.to_owned(), modified_at, size, offset: self.offset() };
+        let entry = ZipEntryHeader { name: name.to_owned(), modified_at, size, offset: self.offset() };
         let (sizes, zip64): (_, &[u64]) = if entry.is_large() { ([ZIP64_MARK; 2], &[0, 0]) } else { ([0; 2], &[]) };
         self.pending.put_slice(b"PK\x03\x04");
         let extra = entry.put_shared_fields(&mut self.pending, 0, sizes, zip64);
@@ -194,7 +196,7 @@ impl Writer {
     }
 
     /// Adds a finished entry to the central directory.
-    fn list(&mut self, entry: &Entry, crc: u32) {
+    fn list(&mut self, entry: &ZipEntryHeader, crc: u32) {
         let (size, compressed) = (entry.size.unwrap_or(0), entry.compressed_size());
         let zip64: Vec<u64> = [size, compressed, entry.offset].into_iter().filter(|it| *it >= ZIP64_MARK).collect();
         let out = &mut self.central_directory;
@@ -242,7 +244,7 @@ mod tests {
 
     #[test]
     fn refuses_a_file_of_another_size() {
-        let mut writer = Writer::default();
+        let mut writer = ZipWriter::default();
         writer.start_file("a", AT, 2).expect("it starts");
         assert_eq!(writer.write(b"abc"), Err(ZipError::WrongSize));
         writer.write(b"a").expect("it fits");
@@ -253,9 +255,9 @@ mod tests {
     #[test]
     fn python_reads_entries_of_any_block_count_beyond_4_gib() {
         const HOLE: u64 = 5 << 30;
-        let mut writer = Writer { taken: HOLE, ..Writer::default() };
+        let mut writer = ZipWriter { taken: HOLE, ..ZipWriter::default() };
         writer.add_directory("ä/", AT).expect("it is added");
-        for size in [0, 1, BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK] {
+        for size in [0, 1, MAX_BLOCK_BYTES - 1, MAX_BLOCK_BYTES, MAX_BLOCK_BYTES + 1, 3 * MAX_BLOCK_BYTES] {
             writer.start_file(&format!("ä/{size}"), AT, size).expect("it starts");
             let bytes: Vec<u8> = (0..size).map(|at| (at % 251) as u8).collect();
             bytes.chunks(50_000).for_each(|piece| writer.write(piece).expect("it fits"));

@@ -5,11 +5,11 @@ use http::HeaderMap;
 use s3s::{S3Error, S3Result, s3_error};
 
 /// Names of headers or parameters. A name that ends in a dash is a prefix.
-pub(super) type Names = &'static [&'static str];
+pub(super) type NamePatterns = &'static [&'static str];
 
 /// The request headers of Amazon's model, without `x-amz-`.
 #[rustfmt::skip]
-const REQUEST_HEADERS: Names = &[
+const REQUEST_HEADERS: NamePatterns = &[
     "acl", "bucket-namespace", "bucket-object-lock-enabled", "bucket-object-lock-token", "bypass-governance-retention",
     "checksum-", "client-token", "confirm-remove-self-bucket-access", "copy-source", "copy-source-",
     "create-session-mode", "fwd-", "grant-", "if-match-", "max-parts", "meta-", "metadata-directive", "mfa",
@@ -21,18 +21,18 @@ const REQUEST_HEADERS: Names = &[
 ];
 /// The response headers of Amazon's model. Clients such as s3cmd echo the headers of a HEAD response.
 #[rustfmt::skip]
-const RESPONSE_HEADERS: Names = &[
+const RESPONSE_HEADERS: NamePatterns = &[
     "abort-date", "abort-rule-id", "access-point-alias", "archive-status", "bucket-arn", "bucket-location-",
     "bucket-region", "delete-marker", "expiration", "id-2", "missing-meta", "mp-parts-count", "multipart-upload-status",
     "object-size", "object-version-id", "replication-status", "request-charged", "request-id", "restore",
     "restore-output-path", "tagging-count", "version-id",
 ];
 /// Headers that SDKs and CloudFront add to any request.
-const CLIENT_HEADERS: Names = &["api-version", "cf-", "sdk-", "security-token", "te", "user-agent"];
+const CLIENT_HEADERS: NamePatterns = &["api-version", "cf-", "sdk-", "security-token", "te", "user-agent"];
 
 /// The sub-resources of Amazon's model.
 #[rustfmt::skip]
-const SUB_RESOURCES: Names = &[
+const SUB_RESOURCES: NamePatterns = &[
     "abac", "accelerate", "acl", "analytics", "annotation", "attributes", "cors", "default-storage-class", "delete",
     "encryption", "intelligent-tiering", "inventory", "legal-hold", "lifecycle", "location", "logging",
     "metadataAnnotationTable", "metadataConfiguration", "metadataInventoryTable", "metadataJournalTable",
@@ -41,22 +41,23 @@ const SUB_RESOURCES: Names = &[
     "tagging", "torrent", "uploads", "versioning", "versions", "website",
 ];
 
-const CONDITIONS: Names = &["if-", "x-amz-if-match-"];
-const ENCRYPTION: Names =
+const CONDITIONS: NamePatterns = &["if-", "x-amz-if-match-"];
+const ENCRYPTION: NamePatterns =
     &["x-amz-server-side-encryption", "x-amz-server-side-encryption-", "x-amz-copy-source-server-side-encryption-"];
 /// Appending and renaming, and kinds of protection beyond those that are implemented.
-const NEW_OBJECT: Names = &["x-amz-write-offset-bytes", "x-amz-rename-source", "x-amz-object-lock-", "x-amz-grant-"];
-const SOURCE: Names = &["x-amz-copy-source-if-", "x-amz-copy-source-range"];
+const NEW_OBJECT: NamePatterns =
+    &["x-amz-write-offset-bytes", "x-amz-rename-source", "x-amz-object-lock-", "x-amz-grant-"];
+const SOURCE: NamePatterns = &["x-amz-copy-source-if-", "x-amz-copy-source-range"];
 /// MinIO's replication states the date, the ETag and the kind of a version.
-const REPLICATION: Names = &["x-minio-source-"];
+const REPLICATION: NamePatterns = &["x-minio-source-"];
 
-pub(super) fn is_listed(lists: &[Names], name: &str) -> bool {
+pub(super) fn is_listed(lists: &[NamePatterns], name: &str) -> bool {
     let matches = |listed: &&str| if listed.ends_with('-') { name.starts_with(listed) } else { name == *listed };
     lists.iter().any(|list| list.iter().any(matches))
 }
 
 /// The headers that would change the result of a write.
-fn effects(operation: &str) -> &'static [Names] {
+fn effects(operation: &str) -> &'static [NamePatterns] {
     match operation {
         "PutObject" => &[CONDITIONS, ENCRYPTION, NEW_OBJECT, REPLICATION, &["content-range"]],
         "CopyObject" => &[CONDITIONS, ENCRYPTION, NEW_OBJECT, REPLICATION, SOURCE],
@@ -76,7 +77,7 @@ fn effects(operation: &str) -> &'static [Names] {
 /// Checks that a write may ignore the header `name`. An unknown `x-amz-` header is refused, because it may be a new
 /// feature: a server that ignored `x-amz-write-offset-bytes` replaced the object that it should have appended to.
 pub(super) fn check_ignorable(operation: &str, name: &str, headers: &HeaderMap) -> S3Result<()> {
-    let is_void = match name {
+    let has_no_effect = match name {
         // RFC 9110, section 13.1.
         "if-modified-since" | "if-range" => true,
         "if-unmodified-since" => headers.contains_key("if-match"),
@@ -87,7 +88,7 @@ pub(super) fn check_ignorable(operation: &str, name: &str, headers: &HeaderMap) 
         _ => false,
     };
     let is_known = |rest| is_listed(&[REQUEST_HEADERS, RESPONSE_HEADERS, CLIENT_HEADERS], rest);
-    if is_void || (name.strip_prefix("x-amz-").is_none_or(is_known) && !is_listed(effects(operation), name)) {
+    if has_no_effect || (name.strip_prefix("x-amz-").is_none_or(is_known) && !is_listed(effects(operation), name)) {
         return Ok(());
     }
     if is_listed(&[ENCRYPTION], name) {
@@ -108,7 +109,7 @@ pub(super) fn check_archives(operation: &str, headers: &HeaderMap) -> S3Result<(
 
 /// Refuses a read that has encryption headers, as Amazon does for an unencrypted object.
 pub(super) fn check_decryption(operation: &str, headers: &HeaderMap) -> S3Result<()> {
-    const DECRYPTION: Names = &["x-amz-server-side-encryption", "x-amz-server-side-encryption-customer-"];
+    const DECRYPTION: NamePatterns = &["x-amz-server-side-encryption", "x-amz-server-side-encryption-customer-"];
     let reads_object = matches!(operation, "GetObject" | "HeadObject" | "GetObjectAttributes");
     if reads_object && headers.keys().any(|name| is_listed(&[DECRYPTION], name.as_str())) {
         return Err(s3_error!(InvalidRequest, "no object has server-side encryption: omit the encryption headers"));
@@ -119,17 +120,17 @@ pub(super) fn check_decryption(operation: &str, headers: &HeaderMap) -> S3Result
 /// Whether a parameter of a read selects a different operation. Other parameters are harmless: applications often add
 /// them to bypass caches.
 pub(super) fn selects_operation(operation: &str, name: &str, value: &str) -> bool {
-    let of_minio: Names = match operation {
+    let minio_parameters: NamePatterns = match operation {
         "GetObject" => &["lambdaArn"],
         "ListBuckets" => &["events"],
         "ListObjects" => &["replication-"],
         _ => &[],
     };
-    is_listed(&[of_minio], name) || (value.is_empty() && SUB_RESOURCES.contains(&name))
+    is_listed(&[minio_parameters], name) || (value.is_empty() && SUB_RESOURCES.contains(&name))
 }
 
-/// Whether a parameter that a write does not have may mean another operation, target or option. Any word without a value
-/// counts, because it may be a new sub-resource, and ignoring it would overwrite or delete the object.
+/// Whether a parameter that a write does not have may mean another operation, target or option. Any word without a
+/// value counts, because it may be a new sub-resource, and ignoring it would overwrite or delete the object.
 pub(super) fn may_redirect_write(operation: &str, name: &str, value: &str) -> bool {
     let lower = name.to_ascii_lowercase();
     // Amazon leaves the other names that start with `x-` to applications.

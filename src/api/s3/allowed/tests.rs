@@ -2,7 +2,7 @@ use super::*;
 
 /// The error code, or "ok".
 fn verdict(operation: &str, query: &str, headers: &[(&'static str, &'static str)]) -> String {
-    let method = if of_read(operation).is_some() { Method::GET } else { Method::PUT };
+    let method = if read_subresource(operation).is_some() { Method::GET } else { Method::PUT };
     let headers = headers
         .iter()
         .map(|(name, value)| (http::HeaderName::from_static(name), http::HeaderValue::from_static(value)));

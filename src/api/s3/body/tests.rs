@@ -3,33 +3,33 @@ use futures_util::{StreamExt, stream};
 use super::*;
 
 /// Sends "hello" in two pieces under these headers.
-async fn send(headers: &[(&'static str, &'static str)], length: Option<i64>) -> Result<Sums, String> {
+async fn send(headers: &[(&'static str, &'static str)], length: Option<i64>) -> Result<VerifiedDigests, String> {
     let headers = headers
         .iter()
         .map(|(name, value)| (http::HeaderName::from_static(name), http::HeaderValue::from_static(value)));
-    let claims = Claims::of(&headers.collect(), length).map_err(|error| error.code().as_str().to_owned())?;
+    let claims = DeclaredDigests::of(&headers.collect(), length).map_err(|error| error.code().as_str().to_owned())?;
     let pieces = ["he", "llo"].map(|piece| Ok::<_, std::io::Error>(Bytes::from_static(piece.as_bytes())));
-    let (mut body, end) = Arriving::new(StreamingBlob::wrap(stream::iter(pieces)), claims, None);
-    let mut came = Vec::new();
+    let (mut body, end) = VerifyingBody::new(StreamingBlob::wrap(stream::iter(pieces)), claims, None);
+    let mut received = Vec::new();
     while let Some(piece) = body.next().await {
         match piece {
-            Ok(piece) => came.extend_from_slice(&piece),
+            Ok(piece) => received.extend_from_slice(&piece),
             Err(_) => return Err(end.error().expect("it is told why").code().as_str().to_owned()),
         }
     }
-    assert_eq!(came, b"hello");
+    assert_eq!(received, b"hello");
     Ok(end.sums().expect("the last byte has come"))
 }
 
 #[tokio::test]
-async fn the_md5_is_known_behind_the_last_byte() {
+async fn md5_is_available_after_the_last_byte() {
     let sums = send(&[], Some(5)).await.expect("nothing is claimed that does not hold");
     assert_eq!(format!("{:032x}", sums.md5.0), "5d41402abc4b2a76b9719d911017c592");
     assert_eq!(sums.checksum, None);
 }
 
 #[tokio::test]
-async fn each_checksum_that_is_sent_is_compared_and_kept() {
+async fn each_sent_checksum_is_verified_and_stored() {
     for (name, right, wrong) in [
         ("x-amz-checksum-crc32", "NhCmhg==", "AAAAAA=="),
         ("x-amz-checksum-crc32c", "mnG7TA==", "AAAAAA=="),
@@ -49,7 +49,7 @@ async fn each_checksum_that_is_sent_is_compared_and_kept() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_not_what_was_said_ends_with_an_error() {
+async fn body_that_contradicts_its_headers_fails() {
     assert!(send(&[("content-md5", "XUFAKrxLKna5cZ2REBfFkg==")], None).await.is_ok());
     assert_eq!(send(&[("content-md5", "AAAAAAAAAAAAAAAAAAAAAA==")], None).await.unwrap_err(), "BadDigest");
     assert_eq!(send(&[("content-md5", "hello")], None).await.unwrap_err(), "InvalidDigest");
@@ -63,8 +63,8 @@ async fn a_body_that_is_not_what_was_said_ends_with_an_error() {
 async fn an_upload_is_verified_only_after_its_end_and_with_the_signed_digest() {
     let (signed, md5) = (Sha256([1; 32]), Md5(7));
     for (sha256, error) in [(signed, None), (Sha256([2; 32]), Some("XAmzContentSHA256Mismatch".to_owned()))] {
-        let claims = Claims::of(&HeaderMap::new(), Some(0)).expect("it is valid").with_payload(Some(signed));
-        let (mut body, end) = Arriving::upload(s3s::Body::empty().into(), claims, None);
+        let claims = DeclaredDigests::of(&HeaderMap::new(), Some(0)).expect("it is valid").with_payload(Some(signed));
+        let (mut body, end) = VerifyingBody::upload(s3s::Body::empty().into(), claims, None);
         assert!(!end.verify(signed, md5));
         assert!(body.next().await.is_none());
         assert_eq!(end.verify(sha256, md5), error.is_none());

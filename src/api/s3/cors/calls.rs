@@ -7,8 +7,8 @@ use crate::s3::session::S3Session;
 use crate::s3::settings;
 use ringmaster_domain::rows::{BucketChange, Cors, CorsRule};
 
-pub(in crate::s3) async fn get(door: &S3Session, input: GetBucketCorsInput) -> S3Result<GetBucketCorsOutput> {
-    let cors = settings::read(door, &input.bucket).await?.cors;
+pub(in crate::s3) async fn get(session: &S3Session, input: GetBucketCorsInput) -> S3Result<GetBucketCorsOutput> {
+    let cors = settings::read(session, &input.bucket).await?.cors;
     let cors = cors.ok_or_else(|| s3_error!(NoSuchCORSConfiguration, "the bucket has no CORS rules"))?;
     let listed = |names: Vec<String>| (!names.is_empty()).then_some(names);
     let rules = cors.rules.into_iter().map(|rule| CORSRule {
@@ -22,7 +22,7 @@ pub(in crate::s3) async fn get(door: &S3Session, input: GetBucketCorsInput) -> S
     Ok(GetBucketCorsOutput { cors_rules: Some(rules.collect()) })
 }
 
-pub(in crate::s3) async fn put(door: &S3Session, input: PutBucketCorsInput) -> S3Result<PutBucketCorsOutput> {
+pub(in crate::s3) async fn put(session: &S3Session, input: PutBucketCorsInput) -> S3Result<PutBucketCorsOutput> {
     let rule = |rule: CORSRule| {
         let max_age_seconds = rule.max_age_seconds.map(u32::try_from).transpose();
         Ok(CorsRule {
@@ -35,11 +35,14 @@ pub(in crate::s3) async fn put(door: &S3Session, input: PutBucketCorsInput) -> S
         })
     };
     let rules = input.cors_configuration.cors_rules.into_iter().map(rule).collect::<S3Result<_>>()?;
-    settings::change(door, &input.bucket, BucketChange::Cors { to: Some(Cors { rules }) }).await?;
+    settings::change(session, &input.bucket, BucketChange::Cors { to: Some(Cors { rules }) }).await?;
     Ok(PutBucketCorsOutput::default())
 }
 
-pub(in crate::s3) async fn delete(door: &S3Session, input: DeleteBucketCorsInput) -> S3Result<DeleteBucketCorsOutput> {
-    settings::change(door, &input.bucket, BucketChange::Cors { to: None }).await?;
+pub(in crate::s3) async fn delete(
+    session: &S3Session,
+    input: DeleteBucketCorsInput,
+) -> S3Result<DeleteBucketCorsOutput> {
+    settings::change(session, &input.bucket, BucketChange::Cors { to: None }).await?;
     Ok(DeleteBucketCorsOutput::default())
 }

@@ -1,31 +1,31 @@
 //! The elements of each XML request body. s3s checks their values, and which of them are required or may be repeated.
 
-use Content::{Elements, Ignored, Text, Unimplemented};
+use ElementContent::{Elements, Ignored, Text, Unimplemented};
 
 /// The name of an element, and what it contains.
-pub(super) type Element = (&'static str, Content);
+pub(super) type ElementSchema = (&'static str, ElementContent);
 
 #[derive(Clone, Copy)]
-pub(super) enum Content {
+pub(super) enum ElementContent {
     Text,
-    Elements(&'static [Element]),
+    Elements(&'static [ElementSchema]),
     /// A feature of Amazon or MinIO. It is refused unless the element is empty or turns it off.
     Unimplemented,
     /// A part of a response that clients send back.
     Ignored,
 }
 
-const TAG: Element = ("Tag", Elements(&[("Key", Text), ("Value", Text)]));
-pub(super) const TAGGING: Element = ("Tagging", Elements(&[("TagSet", Elements(&[TAG]))]));
+const TAG: ElementSchema = ("Tag", Elements(&[("Key", Text), ("Value", Text)]));
+pub(super) const TAGGING: ElementSchema = ("Tagging", Elements(&[("TagSet", Elements(&[TAG]))]));
 
-const GRANTEE: Content = Elements(&[("DisplayName", Text), ("EmailAddress", Text), ("ID", Text), ("URI", Text)]);
-const ACL: &[Element] = &[
+const GRANTEE: ElementContent = Elements(&[("DisplayName", Text), ("EmailAddress", Text), ("ID", Text), ("URI", Text)]);
+const ACL: &[ElementSchema] = &[
     ("AccessControlList", Elements(&[("Grant", Elements(&[("Grantee", GRANTEE), ("Permission", Text)]))])),
     ("Owner", Elements(&[("DisplayName", Text), ("ID", Text)])),
 ];
-const NEW_BUCKET: &[Element] =
+const NEW_BUCKET: &[ElementSchema] =
     &[("Bucket", Unimplemented), ("Location", Unimplemented), ("LocationConstraint", Text), ("Tags", Elements(&[TAG]))];
-const CORS_RULE: Content = Elements(&[
+const CORS_RULE: ElementContent = Elements(&[
     ("AllowedHeader", Text),
     ("AllowedMethod", Text),
     ("AllowedOrigin", Text),
@@ -33,9 +33,9 @@ const CORS_RULE: Content = Elements(&[
     ("ID", Text),
     ("MaxAgeSeconds", Text),
 ]);
-const DELETED_OBJECT: Content =
+const DELETED_OBJECT: ElementContent =
     Elements(&[("ETag", Text), ("Key", Text), ("LastModifiedTime", Text), ("Size", Text), ("VersionId", Text)]);
-const PART: Content = Elements(&[
+const PART: ElementContent = Elements(&[
     ("ChecksumCRC32", Text),
     ("ChecksumCRC32C", Text),
     ("ChecksumCRC64NVME", Text),
@@ -45,20 +45,20 @@ const PART: Content = Elements(&[
     ("PartNumber", Text),
 ]);
 
-const EXPIRATION: Content = Elements(&[
+const EXPIRATION: ElementContent = Elements(&[
     ("Date", Text),
     ("Days", Text),
     ("ExpiredObjectAllVersions", Unimplemented),
     ("ExpiredObjectDeleteMarker", Text),
 ]);
-const LIFECYCLE_FILTER: Content = Elements(&[
+const LIFECYCLE_FILTER: ElementContent = Elements(&[
     ("And", Elements(&[("ObjectSizeGreaterThan", Text), ("ObjectSizeLessThan", Text), ("Prefix", Text), TAG])),
     ("ObjectSizeGreaterThan", Text),
     ("ObjectSizeLessThan", Text),
     ("Prefix", Text),
     TAG,
 ]);
-const LIFECYCLE_RULE: Content = Elements(&[
+const LIFECYCLE_RULE: ElementContent = Elements(&[
     ("AbortIncompleteMultipartUpload", Elements(&[("DaysAfterInitiation", Text)])),
     ("AllVersionsExpiration", Unimplemented),
     ("DelMarkerExpiration", Unimplemented),
@@ -72,26 +72,26 @@ const LIFECYCLE_RULE: Content = Elements(&[
     ("Transition", Elements(&[("Date", Text), ("Days", Text), ("StorageClass", Text)])),
 ]);
 
-const FILTER_RULE: Element = ("FilterRule", Elements(&[("Name", Text), ("Value", Text)]));
-const KEY_FILTER: Element = ("Filter", Elements(&[("S3Key", Elements(&[FILTER_RULE]))]));
-const NOTIFICATIONS: &[Element] = &[
+const FILTER_RULE: ElementSchema = ("FilterRule", Elements(&[("Name", Text), ("Value", Text)]));
+const KEY_FILTER: ElementSchema = ("Filter", Elements(&[("S3Key", Elements(&[FILTER_RULE]))]));
+const NOTIFICATIONS: &[ElementSchema] = &[
     ("CloudFunctionConfiguration", Elements(&[("CloudFunction", Text), ("Event", Text), KEY_FILTER, ("Id", Text)])),
     ("EventBridgeConfiguration", Elements(&[])),
     ("QueueConfiguration", Elements(&[("Queue", Text), ("Event", Text), KEY_FILTER, ("Id", Text)])),
     ("TopicConfiguration", Elements(&[("Topic", Text), ("Event", Text), KEY_FILTER, ("Id", Text)])),
 ];
 
-const OBJECT_LOCK: &[Element] = &[
+const OBJECT_LOCK: &[ElementSchema] = &[
     ("ObjectLockEnabled", Text),
     ("Rule", Elements(&[("DefaultRetention", Elements(&[("Days", Text), ("Mode", Text), ("Years", Text)]))])),
 ];
-const PUBLIC_ACCESS_BLOCK: &[Element] = &[
+const PUBLIC_ACCESS_BLOCK: &[ElementSchema] = &[
     ("BlockPublicAcls", Text),
     ("BlockPublicPolicy", Text),
     ("IgnorePublicAcls", Text),
     ("RestrictPublicBuckets", Text),
 ];
-const VERSIONING: &[Element] = &[
+const VERSIONING: &[ElementSchema] = &[
     ("ExcludeFolders", Unimplemented),
     ("ExcludedPrefixes", Unimplemented),
     // The spelling of MinIO's SDK for Python.
@@ -101,8 +101,8 @@ const VERSIONING: &[Element] = &[
 ];
 
 /// The root element of an operation's body, if that is XML.
-pub(super) fn root(operation: &str) -> Option<Element> {
-    let (name, children): (&'static str, &'static [Element]) = match operation {
+pub(super) fn root(operation: &str) -> Option<ElementSchema> {
+    let (name, children): (&'static str, &'static [ElementSchema]) = match operation {
         "CompleteMultipartUpload" => ("CompleteMultipartUpload", &[("Part", PART)]),
         "CreateBucket" => ("CreateBucketConfiguration", NEW_BUCKET),
         "DeleteObjects" => ("Delete", &[("Object", DELETED_OBJECT), ("Quiet", Text)]),

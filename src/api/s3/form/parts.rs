@@ -14,7 +14,7 @@ use http::header::CONTENT_TYPE;
 use multer::{Field, Multipart};
 use s3s::{S3Error, S3Result, s3_error};
 
-use crate::s3::body::End;
+use crate::s3::body::BodyVerification;
 
 /// The total size of the names and values before the file, as at Amazon.
 const MAX_FIELD_BYTES: usize = 20 << 10;
@@ -26,10 +26,10 @@ const PIECE_BYTES: usize = 1 << 10;
 const MAX_BYTES_OUTSIDE_FILE: usize = 512 << 10;
 
 /// The fields before the file, by lower-case name.
-pub(super) type Fields = BTreeMap<String, String>;
+pub(super) type PostFormFields = BTreeMap<String, String>;
 
 /// The file of a form, not yet read.
-pub(super) struct File {
+pub(super) struct PostFormFile {
     /// The file name, without the directories that some browsers send.
     pub(super) name: String,
     content: Field<'static>,
@@ -37,19 +37,19 @@ pub(super) struct File {
     in_file: Arc<AtomicBool>,
 }
 
-pub(super) async fn read(headers: &HeaderMap, body: Body) -> S3Result<(Fields, File)> {
+pub(super) async fn read(headers: &HeaderMap, body: Body) -> S3Result<(PostFormFields, PostFormFile)> {
     let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let boundary = multer::parse_boundary(content_type).map_err(malformed)?;
     let in_file = Arc::new(AtomicBool::new(false));
     let mut form = Multipart::new(paced(body, in_file.clone()), boundary);
-    let (mut fields, mut size) = (Fields::new(), 0);
+    let (mut fields, mut size) = (PostFormFields::new(), 0);
     loop {
         let mut field = form.next_field().await.map_err(malformed)?.ok_or_else(not_one_file)?;
         check_coding(&field)?;
         if is_file(&field) {
             let name =
                 field.file_name().and_then(|path| path.rsplit(['/', '\\']).next()).unwrap_or_default().to_owned();
-            return Ok((fields, File { name, content: field, form, in_file }));
+            return Ok((fields, PostFormFile { name, content: field, form, in_file }));
         }
         let name = field.name().map(str::to_ascii_lowercase);
         let name = name.ok_or_else(|| s3_error!(MalformedPOSTRequest, "a part of the form has no name"))?;
@@ -70,35 +70,32 @@ pub(super) async fn read(headers: &HeaderMap, body: Body) -> S3Result<(Fields, F
     }
 }
 
-impl File {
-    /// The content as a request body. It fails before its end if the size is outside `sizes` or the form is incomplete, so
-    /// nothing is stored then.
-    pub(super) fn into_body(self, sizes: RangeInclusive<u64>) -> (Body, End) {
+impl PostFormFile {
+    /// The content as a request body. It fails before its end if the size is outside `sizes` or the form is incomplete,
+    /// so nothing is stored then.
+    pub(super) fn into_body(self, sizes: RangeInclusive<u64>) -> (Body, BodyVerification) {
         self.in_file.store(true, Ordering::Relaxed);
-        let (least, most) = sizes.into_inner();
+        let (min, max) = sizes.into_inner();
         let chunks = stream::try_unfold((self, 0_u64), move |(mut file, size)| async move {
             let Some(chunk) = file.content.chunk().await.map_err(malformed)? else {
-                if size < least {
-                    return Err(s3_error!(
-                        EntityTooSmall,
-                        "the form's policy requires a file of at least {least} bytes"
-                    ));
+                if size < min {
+                    return Err(s3_error!(EntityTooSmall, "the form's policy requires a file of at least {min} bytes"));
                 }
                 return file.finish().await.map(|()| None);
             };
             let size = size + chunk.len() as u64;
-            if size > most {
-                return Err(s3_error!(EntityTooLarge, "the form's policy allows a file of at most {most} bytes"));
+            if size > max {
+                return Err(s3_error!(EntityTooLarge, "the form's policy allows a file of at most {max} bytes"));
             }
             Ok(Some((chunk, (file, size))))
         });
-        let end = End::default();
-        let report = end.clone();
+        let verification = BodyVerification::default();
+        let report = verification.clone();
         let chunks = chunks.map_err(move |error: S3Error| {
             report.fail(error);
             "the form was refused"
         });
-        (Body::from_stream(chunks.fuse()), end)
+        (Body::from_stream(chunks.fuse()), verification)
     }
 
     /// Reads to the end of the form. Amazon ignores fields after the file, such as a submit button.

@@ -7,39 +7,39 @@ use base64::engine::general_purpose::STANDARD;
 use s3s::{S3Error, S3Result, s3_error};
 use serde_json::Value;
 
-use super::parts::Fields;
+use super::parts::PostFormFields;
 
 /// Fields that need no condition. A checksum cannot change what is stored, only prevent it.
-const FREE_FIELDS: [&str; 4] = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"];
-const FREE_PREFIXES: [&str; 2] = ["x-ignore-", "x-amz-checksum-"];
+const EXEMPT_FIELDS: [&str; 4] = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"];
+const EXEMPT_PREFIXES: [&str; 2] = ["x-ignore-", "x-amz-checksum-"];
 
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Document {
+struct PostPolicyJson {
     expiration: String,
     conditions: Vec<Value>,
 }
 
-pub(super) struct Policy {
+pub(super) struct PostPolicy {
     expiration: jiff::Timestamp,
-    conditions: Vec<Condition>,
+    conditions: Vec<PostPolicyCondition>,
     sizes: RangeInclusive<u64>,
 }
 
-struct Condition {
+struct PostPolicyCondition {
     /// The field's name, in lower case.
     field: String,
     value: String,
     is_prefix: bool,
 }
 
-impl Policy {
+impl PostPolicy {
     /// `encoded` is the `policy` field, whose size the form's limit bounds.
     pub(super) fn parse(encoded: &str) -> S3Result<Self> {
         // Some encoders wrap their lines.
         let json = STANDARD.decode(encoded.split_ascii_whitespace().collect::<String>());
         let json = json.map_err(|_| invalid("it is not base64-encoded"))?;
-        let document: Document = serde_json::from_slice(&json)
+        let document: PostPolicyJson = serde_json::from_slice(&json)
             .map_err(|_| invalid("it must be a JSON object with exactly the members expiration and conditions"))?;
         let expiration =
             Some(&document.expiration).filter(|text| text.contains('T')).and_then(|text| text.parse().ok());
@@ -68,8 +68,8 @@ impl Policy {
                     "eq" => (field()?, second, false),
                     "starts-with" => (field()?, second, true),
                     "content-length-range" => {
-                        let (least, most): (u64, u64) = (text(first)?.parse().ok()?, text(second)?.parse().ok()?);
-                        self.sizes = least.max(*self.sizes.start())..=most.min(*self.sizes.end());
+                        let (min, max): (u64, u64) = (text(first)?.parse().ok()?, text(second)?.parse().ok()?);
+                        self.sizes = min.max(*self.sizes.start())..=max.min(*self.sizes.end());
                         return Some(());
                     }
                     _ => return None,
@@ -77,12 +77,12 @@ impl Policy {
             }
             _ => return None,
         };
-        self.conditions.push(Condition { field: field.to_ascii_lowercase(), value: text(value)?, is_prefix });
+        self.conditions.push(PostPolicyCondition { field: field.to_ascii_lowercase(), value: text(value)?, is_prefix });
         Some(())
     }
 
     /// Checks a form's fields, and returns the sizes that its file may have.
-    pub(super) fn check(self, fields: &Fields, now_ms: u64) -> S3Result<RangeInclusive<u64>> {
+    pub(super) fn check(self, fields: &PostFormFields, now_ms: u64) -> S3Result<RangeInclusive<u64>> {
         if i128::from(self.expiration.as_millisecond()) <= i128::from(now_ms) {
             return Err(s3_error!(AccessDenied, "the form's policy has expired: request a new form"));
         }
@@ -93,8 +93,8 @@ impl Policy {
             return denied(&failed.field, "does not meet a condition of");
         }
         let is_covered = |field: &str| {
-            FREE_FIELDS.contains(&field)
-                || FREE_PREFIXES.iter().any(|prefix| field.starts_with(prefix))
+            EXEMPT_FIELDS.contains(&field)
+                || EXEMPT_PREFIXES.iter().any(|prefix| field.starts_with(prefix))
                 || self.conditions.iter().any(|condition| condition.field == field)
         };
         match fields.keys().find(|field| !is_covered(field)) {
@@ -104,9 +104,9 @@ impl Policy {
     }
 }
 
-impl Condition {
+impl PostPolicyCondition {
     /// An absent field counts as empty.
-    fn is_met(&self, fields: &Fields) -> bool {
+    fn is_met(&self, fields: &PostFormFields) -> bool {
         let sent = fields.get(&self.field).map_or("", String::as_str);
         match (self.is_prefix, self.field.as_str()) {
             (false, _) => sent == self.value,

@@ -15,8 +15,8 @@ fn head() -> Parts {
     request.header("x-amz-acl", "public-read").body(()).expect("a request").into_parts().0
 }
 
-fn target() -> Target {
-    Target { bucket: Some("photos".to_owned()), is_in_host: false, has_key: false }
+fn target() -> S3UrlTarget {
+    S3UrlTarget { bucket: Some("photos".to_owned()), is_in_host: false, has_key: false }
 }
 
 /// A form up to the first byte of its file.
@@ -33,10 +33,13 @@ fn code(error: &S3Error) -> String {
 /// Sends an anonymous form in pieces of `size` bytes.
 async fn upload(form: &str, size: usize) -> Result<(Parts, Bytes), String> {
     let pieces: Vec<_> = form.as_bytes().chunks(size).map(|piece| Ok::<_, Infallible>(piece.to_vec())).collect();
-    let form = Form::read(&head(), &target(), Body::from_stream(stream::iter(pieces))).await;
+    let form = PostObjectForm::read(&head(), &target(), Body::from_stream(stream::iter(pieces))).await;
     let upload = form.and_then(|form| form.verify(head(), &target(), false, None, 0)).map_err(|error| code(&error))?;
     let content = axum::body::to_bytes(upload.body, usize::MAX).await;
-    upload.end.error().map_or_else(|| Ok((upload.head, content.expect("it is complete"))), |error| Err(code(&error)))
+    upload
+        .verification
+        .error()
+        .map_or_else(|| Ok((upload.head, content.expect("it is complete"))), |error| Err(code(&error)))
 }
 
 #[tokio::test]
@@ -73,7 +76,7 @@ async fn the_largest_form_is_accepted_and_an_endless_one_is_not_read() {
             counter.fetch_add(piece.len(), Ordering::Relaxed);
         });
         let body = Body::from_stream(stream::iter([Bytes::from(first)]).chain(rest).map(Ok::<_, Infallible>));
-        let refusal = Form::read(&head(), &target(), body).await.err().map(|error| code(&error));
+        let refusal = PostObjectForm::read(&head(), &target(), body).await.err().map(|error| code(&error));
         assert_eq!(refusal.as_deref(), (!is_valid).then_some("MaxPostPreDataLengthExceededError"));
         assert!(sent.load(Ordering::Relaxed) < 1 << 20);
     }
@@ -90,8 +93,9 @@ fn a_policy_covers_every_field_and_its_ranges_intersect() {
     let policy = STANDARD.encode(json!({"expiration": "1970-01-01T00:00:01Z", "conditions": conditions}).to_string());
     let check = |name: &str, value: &str, now_ms| {
         let fields = [("bucket", "photos"), ("content-type", "image/png"), (name, value)];
-        let fields: Fields = fields.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        Policy::parse(&policy).and_then(|policy| policy.check(&fields, now_ms)).map_err(|error| code(&error))
+        let fields: PostFormFields =
+            fields.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        PostPolicy::parse(&policy).and_then(|policy| policy.check(&fields, now_ms)).map_err(|error| code(&error))
     };
     assert_eq!(check("x-ignore-a", "1", 999), Ok(5..=100));
     for (name, value, now_ms) in [

@@ -1,6 +1,6 @@
 use super::*;
 use ringmaster_domain::WallTime;
-use ringmaster_domain::attributes::Algorithm;
+use ringmaster_domain::attributes::ChecksumKind;
 
 fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
     let pairs =
@@ -8,12 +8,12 @@ fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
     pairs.collect()
 }
 
-fn named(attributes: &Attributes) -> Vec<(&str, &str)> {
+fn named(attributes: &VersionAttributes) -> Vec<(&str, &str)> {
     attributes.headers.iter().map(|header| (header.name.as_str(), header.value.as_str())).collect()
 }
 
 #[test]
-fn headers_and_metadata_are_kept_and_how_the_body_came_is_not() {
+fn stores_headers_and_metadata_but_no_transfer_details() {
     let headers = headers(&[
         ("content-encoding", "aws-chunked, gzip"),
         ("cache-control", "max-age=60"),
@@ -21,24 +21,24 @@ fn headers_and_metadata_are_kept_and_how_the_body_came_is_not() {
     ]);
     let metadata =
         Metadata::from([("colour".to_owned(), "rot".to_owned()), ("mtime".to_owned(), "1577836800.0421".to_owned())]);
-    let said = attributes(&headers, Some(metadata), Vec::new());
+    let stored = attributes(&headers, Some(metadata), Vec::new());
     let all = [
         ("cache-control", "max-age=60"),
         ("content-encoding", "gzip"),
         ("x-amz-meta-colour", "rot"),
         ("x-amz-meta-mtime", "1577836800.0421"),
     ];
-    assert_eq!(named(&said), all);
-    assert_eq!(said.mtime, Some(WallTime(1_577_836_800_042)));
+    assert_eq!(named(&stored), all);
+    assert_eq!(stored.mtime, Some(WallTime(1_577_836_800_042)));
 }
 
 #[test]
-fn an_encoding_that_is_of_the_body_alone_is_none() {
+fn aws_chunked_alone_stores_no_content_encoding() {
     assert!(attributes(&headers(&[("content-encoding", "aws-chunked")]), None, Vec::new()).headers.is_empty());
 }
 
 #[test]
-fn tags_are_as_many_and_as_long_as_those_of_s3() {
+fn tags_have_the_limits_of_s3() {
     let tags = read_tags(Some("colour=red+wine&empty=")).expect("they are tags");
     assert_eq!(tags[0], NamedText { name: "colour".into(), value: "red wine".into() });
     assert_eq!(tags[1].value, "");
@@ -51,16 +51,16 @@ fn tags_are_as_many_and_as_long_as_those_of_s3() {
 }
 
 #[test]
-fn a_checksum_of_parts_tells_their_number() {
-    let checksum = |composite| Checksum { algorithm: Algorithm::Crc32, value: vec![0; 4], composite };
-    assert_eq!(written(&checksum(false), 3).0, "AAAAAA==");
-    assert_eq!(written(&checksum(true), 3).0, "AAAAAA==-3");
+fn composite_checksum_includes_the_part_count() {
+    let checksum = |composite| ClientChecksum { algorithm: ChecksumKind::Crc32, value: vec![0; 4], composite };
+    assert_eq!(format_checksum(&checksum(false), 3).0, "AAAAAA==");
+    assert_eq!(format_checksum(&checksum(true), 3).0, "AAAAAA==-3");
 }
 
 /// Fuzzes the XML request bodies that s3s parses. It parses them even for operations that this server does not
 /// implement.
 #[test]
-fn documents_that_are_bent() {
+fn fuzz_documents() {
     use s3s::dto::{CompletedMultipartUpload, CreateBucketConfiguration, Delete, Tagging};
     use s3s::xml::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -71,8 +71,8 @@ fn documents_that_are_bent() {
         document.serialize(&mut Serializer::new(&mut written)).expect("memory takes all");
         assert!(of(&written) == Some(document), "{}", written.escape_ascii());
     }
-    // s3s reads any character in an unquoted ETag, but writes quotes, between which it reads only printable ones. A node
-    // never writes this document, and refuses an ETag that is not an MD5.
+    // s3s reads any character in an unquoted ETag, but writes quotes, between which it reads only printable ones. A
+    // node never writes this document, and refuses an ETag that is not an MD5.
     fn has_printable_etags(list: &CompletedMultipartUpload) -> bool {
         let mut tags = list.parts.iter().flatten().filter_map(|part| part.e_tag.as_ref());
         tags.all(|tag| tag.value().bytes().all(|byte| (b' '..=b'~').contains(&byte)))
@@ -94,7 +94,7 @@ fn documents_that_are_bent() {
 }
 
 #[test]
-fn tags_that_are_bent() {
+fn fuzz_tags() {
     ringmaster_testkit::fuzz::try_text(&["a=b&c%20d=e", "x=&y"], |text| {
         if let Ok(tags) = read_tags(Some(text)) {
             let mut written = url::form_urlencoded::Serializer::new(String::new());

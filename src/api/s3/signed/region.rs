@@ -11,7 +11,7 @@ use ring::{digest, hmac};
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::{
-    ALGORITHM, CONTENT_SHA256, CREDENTIAL, DATE_OF_SIGNATURE, Query, REGION, SIGNATURE, Signature, WRONG_REGION,
+    ALGORITHM, AMZ_DATE, CONTENT_SHA256, CREDENTIAL, QueryPairs, REGION, SIGNATURE, V4Signature, WRONG_REGION,
     malformed, query_of, signing_key, with_path,
 };
 
@@ -27,8 +27,8 @@ pub(in crate::s3) fn accept_any_region(head: &mut Parts, secret: &str) -> S3Resu
     let query = query_of(&uri);
     let authorization = head.headers.get(AUTHORIZATION).cloned();
     let signature = match &authorization {
-        Some(value) => Signature::of_header(value.to_str().map_err(|_| malformed())?)?,
-        None => Signature::of_query(&query)?,
+        Some(value) => V4Signature::of_header(value.to_str().map_err(|_| malformed())?)?,
+        None => V4Signature::of_query(&query)?,
     };
     if signature.region.is_empty() || signature.region.parse::<s3s::region::Region>().is_ok() {
         return Ok(());
@@ -61,8 +61,8 @@ pub(in crate::s3) fn accept_any_region(head: &mut Parts, secret: &str) -> S3Resu
 /// The signing key and the string to sign, as AWS Signature Version 4 defines them.
 pub(super) fn string_to_sign(
     head: &Parts,
-    query: &Query<'_>,
-    signature: &Signature<'_>,
+    query: &QueryPairs<'_>,
+    signature: &V4Signature<'_>,
     region: &str,
     secret: &str,
 ) -> (hmac::Key, String) {
@@ -70,7 +70,7 @@ pub(super) fn string_to_sign(
         let time = query.iter().find(|(name, _)| name == "X-Amz-Date").map(|(_, time)| time.to_string());
         (time.unwrap_or_default(), "UNSIGNED-PAYLOAD".to_owned())
     } else {
-        (header(head, DATE_OF_SIGNATURE), header(head, CONTENT_SHA256))
+        (header(head, AMZ_DATE), header(head, CONTENT_SHA256))
     };
     let path: Vec<u8> = percent_decode_str(head.uri.path()).collect();
     let headers: Vec<String> = signature.signed.iter().map(|name| format!("{name}:{}\n", header(head, name))).collect();
@@ -101,7 +101,7 @@ fn header(head: &Parts, name: &str) -> String {
     }
 }
 
-fn canonical_query(query: &Query<'_>) -> String {
+fn canonical_query(query: &QueryPairs<'_>) -> String {
     let encoded = |text: &str| percent_encode(text.as_bytes(), RESERVED).to_string();
     let signed = query.iter().filter(|(name, _)| name != SIGNATURE);
     let mut pairs: Vec<(String, String)> = signed.map(|(name, value)| (encoded(name), encoded(value))).collect();

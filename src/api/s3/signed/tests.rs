@@ -14,7 +14,7 @@ fn head(method: &str, uri: &str, headers: &[(&str, &str)]) -> Parts {
     request.body(()).expect("a request").into_parts().0
 }
 
-fn look(method: &str, uri: &str, headers: &[(&str, &str)]) -> Result<String, String> {
+fn signer_of(method: &str, uri: &str, headers: &[(&str, &str)]) -> Result<String, String> {
     let signer = signer(&mut head(method, uri, headers)).map_err(|error| error.code().as_str().to_owned())?;
     Ok(signer.map_or_else(|| "anonymous".to_owned(), |(_, access_key)| access_key))
 }
@@ -24,32 +24,35 @@ fn refused(code: &str) -> Result<String, String> {
 }
 
 #[test]
-fn a_signature_covers_the_host_and_all_that_gives_a_request_its_meaning() {
+fn signature_must_cover_the_host_and_all_significant_headers() {
     let date = ("x-amz-date", "20260101T000000Z");
     let sha = (CONTENT_SHA256, "UNSIGNED-PAYLOAD");
-    assert_eq!(look("GET", "/b/k", &[("authorization", HEADER), date, sha]), Ok("AK".to_owned()));
+    assert_eq!(signer_of("GET", "/b/k", &[("authorization", HEADER), date, sha]), Ok("AK".to_owned()));
     let source = ("x-amz-copy-source", "/b/secret");
-    assert_eq!(look("PUT", "/b/k", &[("authorization", HEADER), date, sha, source]), refused("AccessDenied"));
+    assert_eq!(signer_of("PUT", "/b/k", &[("authorization", HEADER), date, sha, source]), refused("AccessDenied"));
     let hostless = HEADER.replace("host;", "");
-    assert_eq!(look("GET", "/b/k", &[("authorization", &hostless), date, sha]), refused("AccessDenied"));
+    assert_eq!(signer_of("GET", "/b/k", &[("authorization", &hostless), date, sha]), refused("AccessDenied"));
     // Neither of Amazon's SDKs signs these.
     let tracing = ("x-amzn-trace-id", "1");
-    assert!(look("GET", "/b/k", &[("authorization", HEADER), date, sha, tracing]).is_ok());
+    assert!(signer_of("GET", "/b/k", &[("authorization", HEADER), date, sha, tracing]).is_ok());
 }
 
 #[test]
-fn the_holder_of_a_presigned_url_adds_nothing_to_it() {
+fn presigned_url_rejects_unsigned_headers() {
     let uri = format!("/b/k?{PRESIGNED}");
-    assert_eq!(look("PUT", &uri, &[]), Ok("AK".to_owned()));
-    assert!(look("PUT", &uri, &[(CONTENT_SHA256, "UNSIGNED-PAYLOAD")]).is_ok(), "the body came after the signature");
-    assert_eq!(look("PUT", &uri, &[("x-amz-copy-source", "/b/secret")]), refused("AccessDenied"));
-    assert_eq!(look("PUT", &uri, &[("authorization", HEADER)]), refused("InvalidArgument"));
+    assert_eq!(signer_of("PUT", &uri, &[]), Ok("AK".to_owned()));
+    assert!(
+        signer_of("PUT", &uri, &[(CONTENT_SHA256, "UNSIGNED-PAYLOAD")]).is_ok(),
+        "the body came after the signature"
+    );
+    assert_eq!(signer_of("PUT", &uri, &[("x-amz-copy-source", "/b/secret")]), refused("AccessDenied"));
+    assert_eq!(signer_of("PUT", &uri, &[("authorization", HEADER)]), refused("InvalidArgument"));
     let twice = format!("{uri}&X-Amz-SignedHeaders=host%3Bx-amz-copy-source");
-    assert_eq!(look("PUT", &twice, &[]), refused("AuthorizationQueryParametersError"));
+    assert_eq!(signer_of("PUT", &twice, &[]), refused("AuthorizationQueryParametersError"));
 }
 
 #[test]
-fn what_a_presigned_url_says_in_its_query_counts_as_headers() {
+fn presigned_query_parameters_count_as_headers() {
     let uri =
         format!("/b/k?x-amz-meta-colour=red%20wine&X-Amz-Tagging=a%3D1&x-amz-checksum-crc32=AAAAAA%3D%3D&{PRESIGNED}");
     let mut head = head("PUT", &uri, &[]);
@@ -61,49 +64,49 @@ fn what_a_presigned_url_says_in_its_query_counts_as_headers() {
 }
 
 #[test]
-fn a_signature_may_be_dated_by_the_header_that_http_has_for_it() {
+fn signature_may_use_the_date_header() {
     let signed = HEADER.replace("x-amz-date", "date");
     let headers =
         [("authorization", signed.as_str()), ("date", "Sun, 06 Nov 1994 08:49:37 GMT"), (CONTENT_SHA256, "0")];
     let mut dated = head("GET", "/b/k", &headers);
     signer(&mut dated).expect("it is signed");
-    assert_eq!(dated.headers[DATE_OF_SIGNATURE], "19941106T084937Z");
+    assert_eq!(dated.headers[AMZ_DATE], "19941106T084937Z");
     let mut dated = head("GET", "/b/k", &[headers[0], ("date", "Sun, 06 Nov 1994 08:49:37 -0000"), headers[2]]);
     signer(&mut dated).expect("it is signed");
-    assert_eq!(dated.headers[DATE_OF_SIGNATURE], "19941106T084937Z");
+    assert_eq!(dated.headers[AMZ_DATE], "19941106T084937Z");
     // An unsigned `Date` header is not used as the signature's date.
     let mut undated = head("GET", "/b/k", &[("authorization", HEADER), headers[1], headers[2]]);
     signer(&mut undated).expect("it is signed");
-    assert!(!undated.headers.contains_key(DATE_OF_SIGNATURE));
+    assert!(!undated.headers.contains_key(AMZ_DATE));
 }
 
 #[test]
-fn what_s3s_must_not_see_is_refused() {
-    assert_eq!(look("GET", "/b/k", &[("authorization", "AWS AK")]), refused("InvalidArgument"));
-    assert_eq!(look("GET", "/b/k?AWSAccessKeyId=AK&Expires=1", &[]), refused("AccessDenied"));
-    assert_eq!(look("GET", "/b/k?X-Amz-Credential=AK", &[]), refused("AuthorizationQueryParametersError"));
-    assert_eq!(look("GET", &format!("/b/k?Signature=x&{PRESIGNED}"), &[]), refused("InvalidArgument"));
-    assert_eq!(look("GET", "/b/k", &[("authorization", "Bearer x")]), refused("AuthorizationHeaderMalformed"));
+fn rejects_incomplete_signatures_before_s3s() {
+    assert_eq!(signer_of("GET", "/b/k", &[("authorization", "AWS AK")]), refused("InvalidArgument"));
+    assert_eq!(signer_of("GET", "/b/k?AWSAccessKeyId=AK&Expires=1", &[]), refused("AccessDenied"));
+    assert_eq!(signer_of("GET", "/b/k?X-Amz-Credential=AK", &[]), refused("AuthorizationQueryParametersError"));
+    assert_eq!(signer_of("GET", &format!("/b/k?Signature=x&{PRESIGNED}"), &[]), refused("InvalidArgument"));
+    assert_eq!(signer_of("GET", "/b/k", &[("authorization", "Bearer x")]), refused("AuthorizationHeaderMalformed"));
     let both = [("authorization", HEADER), ("authorization", HEADER)];
-    assert_eq!(look("GET", "/b/k", &both), refused("AuthorizationHeaderMalformed"));
+    assert_eq!(signer_of("GET", "/b/k", &both), refused("AuthorizationHeaderMalformed"));
     let other = HEADER.replace("/s3/", "/sts/");
-    assert_eq!(look("GET", "/b/k", &[("authorization", &other)]), refused("AuthorizationHeaderMalformed"));
+    assert_eq!(signer_of("GET", "/b/k", &[("authorization", &other)]), refused("AuthorizationHeaderMalformed"));
     let hidden = HEADER.replace("Credential=AK", "Credential=AK,SignedHeaders=host");
-    assert_eq!(look("GET", "/b/k", &[("authorization", &hidden)]), refused("AuthorizationHeaderMalformed"));
+    assert_eq!(signer_of("GET", "/b/k", &[("authorization", &hidden)]), refused("AuthorizationHeaderMalformed"));
     let form = ("content-type", "Multipart/Form-Data; boundary=x");
-    assert_eq!(look("POST", "/b", &[("authorization", HEADER), form]), refused("NotImplemented"));
+    assert_eq!(signer_of("POST", "/b", &[("authorization", HEADER), form]), refused("NotImplemented"));
 }
 
 #[test]
 fn version_2_and_unsigned_requests_are_recognised() {
-    assert_eq!(look("GET", "/b/k", &[]), Ok("anonymous".to_owned()));
-    assert_eq!(look("GET", "/b/k", &[("authorization", "AWS AK:c2ln")]), Ok("AK".to_owned()));
-    assert_eq!(look("GET", "/b/k?AWSAccessKeyId=AK&Expires=1&Signature=x", &[]), Ok("AK".to_owned()));
+    assert_eq!(signer_of("GET", "/b/k", &[]), Ok("anonymous".to_owned()));
+    assert_eq!(signer_of("GET", "/b/k", &[("authorization", "AWS AK:c2ln")]), Ok("AK".to_owned()));
+    assert_eq!(signer_of("GET", "/b/k?AWSAccessKeyId=AK&Expires=1&Signature=x", &[]), Ok("AK".to_owned()));
 }
 
 #[test]
 fn a_presigned_url_lasts_at_most_seven_days() {
-    let lasting = |seconds: &str| look("GET", &format!("/b/k?{}", PRESIGNED.replace("=60", seconds)), &[]);
+    let lasting = |seconds: &str| signer_of("GET", &format!("/b/k?{}", PRESIGNED.replace("=60", seconds)), &[]);
     assert_eq!(lasting("=604800"), Ok("AK".to_owned()));
     assert_eq!(lasting("=-1"), refused("AccessDenied"));
     assert_eq!(lasting("=604801"), refused("AuthorizationQueryParametersError"));
@@ -112,13 +115,13 @@ fn a_presigned_url_lasts_at_most_seven_days() {
 #[test]
 fn only_form_data_is_a_form() {
     let related = ("content-type", "multipart/related; boundary=x");
-    assert!(look("POST", "/b/k?uploads", &[("authorization", HEADER), related]).is_ok());
+    assert!(signer_of("POST", "/b/k?uploads", &[("authorization", HEADER), related]).is_ok());
     let uri = format!("/b?Content-Type=multipart%2Fform-data&{PRESIGNED}");
-    assert_eq!(look("POST", &uri, &[]), refused("NotImplemented"));
+    assert_eq!(signer_of("POST", &uri, &[]), refused("NotImplemented"));
 }
 
 #[test]
-fn signatures_that_are_bent() {
+fn fuzz_signatures() {
     let uri = format!("/b/k?{PRESIGNED}");
     ringmaster_testkit::fuzz::try_text(&[HEADER, &uri], |text| {
         let Ok(value) = http::HeaderValue::from_str(text) else { return };

@@ -1,7 +1,7 @@
 //! Bodies of requests without a version 4 signature that still use its payload hash or its `aws-chunked` framing.
 //!
-//! s3s verifies and decodes those only behind such a signature. So the body goes through s3s in a request of its own, which
-//! is signed here and authorizes nothing.
+//! s3s verifies and decodes those only behind such a signature. So the body goes through s3s in a request of its own,
+//! which is signed here and authorizes nothing.
 
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, HOST};
 use http::request::Parts;
@@ -10,7 +10,7 @@ use ring::hmac;
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::region::string_to_sign;
-use super::{ALGORITHM, CONTENT_SHA256, DATE_OF_SIGNATURE, REGION, Signature};
+use super::{ALGORITHM, AMZ_DATE, CONTENT_SHA256, REGION, V4Signature};
 
 /// The access key and the secret of the carrier request.
 pub(super) const CARRIER_KEY: &str = "carrier";
@@ -35,17 +35,17 @@ pub(in crate::s3) fn carrier(headers: &mut HeaderMap, wall_ms: u64) -> S3Result<
     }
     let now = jiff::Timestamp::from_millisecond(wall_ms.cast_signed()).map_err(S3Error::internal_error)?;
     let (time, day) = (now.strftime("%Y%m%dT%H%M%SZ").to_string(), now.strftime("%Y%m%d").to_string());
-    let request = Request::put("/carrier/body").header(HOST, "127.0.0.1").header(DATE_OF_SIGNATURE, time);
+    let request = Request::put("/carrier/body").header(HOST, "127.0.0.1").header(AMZ_DATE, time);
     let mut head = request.body(()).map_err(S3Error::internal_error)?.into_parts().0;
     for name in [CONTENT_LENGTH.as_str(), CONTENT_SHA256, DECODED_LENGTH, TRAILER] {
         if let Some((name, value)) = headers.iter().find(|(sent, _)| sent.as_str() == name) {
             head.headers.insert(name, value.clone());
         }
     }
-    let signed = vec!["host", CONTENT_SHA256, DATE_OF_SIGNATURE];
+    let signed = vec!["host", CONTENT_SHA256, AMZ_DATE];
     let names = signed.join(";");
     let signature =
-        Signature { access_key: CARRIER_KEY, day: &day, region: REGION, signed, value: "", presigned: false };
+        V4Signature { access_key: CARRIER_KEY, day: &day, region: REGION, signed, value: "", presigned: false };
     let (key, text) = string_to_sign(&head, &[], &signature, REGION, CARRIER_KEY);
     let value = hex::encode(hmac::sign(&key, text.as_bytes()));
     let credential = format!("{CARRIER_KEY}/{day}/{REGION}/s3/aws4_request");

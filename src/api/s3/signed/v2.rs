@@ -1,6 +1,7 @@
 //! AWS Signature Version 2, in a header or in a presigned URL.
 //!
-//! s3s has its own check, which accepts any date, does not compare in constant time, and leaves newer sub-resources unsigned.
+//! s3s has its own check, which accepts any date, does not compare in constant time, and leaves newer sub-resources
+//! unsigned.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,8 @@ use jiff::fmt::rfc2822::DateTimeParser;
 use ring::hmac;
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::{DATE_OF_SIGNATURE, MEANING, Query, expired, hoist, query_of, stands_for_header};
-use crate::s3::host::Target;
+use super::{AMZ_DATE, AMZ_PREFIX, QueryPairs, expired, hoist, query_of, stands_for_header};
+use crate::s3::host::S3UrlTarget;
 
 /// The start of an `Authorization` header.
 pub(super) const SCHEME: &str = "AWS ";
@@ -24,8 +25,8 @@ const EXPIRES: &str = "Expires";
 /// The tolerated difference between a request's date and the cluster's clock, as at Amazon.
 const MAX_SKEW_MS: u64 = 15 * 60 * 1000;
 
-/// The query parameters that the signature covers. Every parameter that selects an operation must be here, or the holder of
-/// a presigned URL could add it. Clients that do not sign the newer ones need version 4 for those operations.
+/// The query parameters that the signature covers. Every parameter that selects an operation must be here, or the
+/// holder of a presigned URL could add it. Clients that do not sign the newer ones need version 4 for those operations.
 const SUB_RESOURCES: [&str; 42] = [
     "accelerate",
     "acl",
@@ -71,7 +72,7 @@ const SUB_RESOURCES: [&str; 42] = [
     "website",
 ];
 
-pub(super) struct Signature<'a> {
+pub(super) struct V2Signature<'a> {
     pub(super) access_key: &'a str,
     /// In base64.
     value: &'a str,
@@ -79,7 +80,7 @@ pub(super) struct Signature<'a> {
     expires: Option<&'a str>,
 }
 
-impl<'a> Signature<'a> {
+impl<'a> V2Signature<'a> {
     pub(super) fn of_header(text: &'a str) -> S3Result<Self> {
         let parts = text.strip_prefix(SCHEME).and_then(|rest| rest.trim().split_once(':'));
         let (access_key, value) = parts.ok_or_else(|| {
@@ -88,9 +89,9 @@ impl<'a> Signature<'a> {
         Ok(Self { access_key, value, expires: None })
     }
 
-    pub(super) fn of_query(query: &'a Query<'_>) -> S3Result<Self> {
+    pub(super) fn of_query(query: &'a QueryPairs<'_>) -> S3Result<Self> {
         let one = |name: &str| {
-            super::only(query, name).ok_or_else(|| {
+            super::single_value(query, name).ok_or_else(|| {
                 s3_error!(AccessDenied, "a presigned URL must have {name} exactly once: generate a new URL")
             })
         };
@@ -98,19 +99,20 @@ impl<'a> Signature<'a> {
     }
 }
 
-/// Verifies the date and the signature. Afterwards a presigned URL has headers in place of the parameters that stand for them.
+/// Verifies the date and the signature. Afterwards a presigned URL has headers in place of the parameters that stand
+/// for them.
 ///
 /// # Errors
 /// When the request is too old, or is not the one that was signed.
-pub(in crate::s3) fn verify_v2(head: &mut Parts, target: &Target, secret: &str, now_ms: u64) -> S3Result<()> {
+pub(in crate::s3) fn verify_v2(head: &mut Parts, target: &S3UrlTarget, secret: &str, now_ms: u64) -> S3Result<()> {
     let (uri, authorization) = (head.uri.clone(), head.headers.get(AUTHORIZATION).cloned());
     let query = query_of(&uri);
     let signature = match &authorization {
-        Some(value) => Signature::of_header(value.to_str().unwrap_or_default())?,
-        None => Signature::of_query(&query)?,
+        Some(value) => V2Signature::of_header(value.to_str().unwrap_or_default())?,
+        None => V2Signature::of_query(&query)?,
     };
     let mut rest = query.clone();
-    let mut in_query: &Query<'_> = &[];
+    let mut in_query: &QueryPairs<'_> = &[];
     let date = if let Some(expires) = signature.expires {
         if !expires.parse::<u64>().is_ok_and(|seconds| now_ms < seconds.saturating_mul(1000)) {
             return Err(expired());
@@ -124,7 +126,7 @@ pub(in crate::s3) fn verify_v2(head: &mut Parts, target: &Target, secret: &str, 
         expires.as_bytes().to_vec()
     } else {
         check_date(&head.headers, now_ms)?;
-        if head.headers.contains_key(DATE_OF_SIGNATURE) { Vec::new() } else { value(&head.headers, DATE.as_str()) }
+        if head.headers.contains_key(AMZ_DATE) { Vec::new() } else { value(&head.headers, DATE.as_str()) }
     };
     let (md5, content_type) = (value(&head.headers, "content-md5"), value(&head.headers, CONTENT_TYPE.as_str()));
     let start = [head.method.as_str().as_bytes(), &md5[..], &content_type[..], &date[..], &[]].join(&b'\n');
@@ -152,7 +154,7 @@ pub(in crate::s3) fn v2_is_disabled() -> S3Error {
 }
 
 fn check_date(headers: &HeaderMap, now_ms: u64) -> S3Result<()> {
-    let date = headers.get(DATE_OF_SIGNATURE).or_else(|| headers.get(DATE));
+    let date = headers.get(AMZ_DATE).or_else(|| headers.get(DATE));
     let date = date.and_then(|date| DateTimeParser::new().relaxed_weekday(true).parse_timestamp(date.as_bytes()).ok());
     let date_ms = date.and_then(|date| u64::try_from(date.as_millisecond()).ok());
     let date_ms =
@@ -172,16 +174,16 @@ fn value(headers: &HeaderMap, name: &str) -> Vec<u8> {
 }
 
 /// One line for each `x-amz-` header. `query` adds those that a presigned URL signs and [`hoist`] leaves out.
-fn amz_headers(headers: &HeaderMap, query: &Query<'_>) -> Vec<u8> {
+fn amz_headers(headers: &HeaderMap, query: &QueryPairs<'_>) -> Vec<u8> {
     let in_query = query.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.as_bytes().to_vec()));
     let sent = headers.keys().map(|name| (name.as_str().to_owned(), value(headers, name.as_str())));
     // A line feed in a parameter could stand in for the lines after it, whose headers would then be missing.
-    let is_line = |(name, value): &(String, Vec<u8>)| name.starts_with(MEANING) && !value.contains(&b'\n');
+    let is_line = |(name, value): &(String, Vec<u8>)| name.starts_with(AMZ_PREFIX) && !value.contains(&b'\n');
     let lines: BTreeMap<String, Vec<u8>> = in_query.chain(sent).filter(is_line).collect();
     lines.iter().flat_map(|(name, value)| [name.as_bytes(), b":", value, b"\n"].concat()).collect()
 }
 
-fn sub_resources(query: &Query<'_>) -> S3Result<String> {
+fn sub_resources(query: &QueryPairs<'_>) -> S3Result<String> {
     let mut signed: Vec<_> = query.iter().filter(|(name, _)| SUB_RESOURCES.contains(&name.as_ref())).collect();
     signed.sort_by(|one, other| one.0.cmp(&other.0));
     let mut text = String::new();
@@ -197,7 +199,7 @@ fn sub_resources(query: &Query<'_>) -> S3Result<String> {
 }
 
 /// The paths that a client may have signed. botocore signs a bucket with a slash that it does not send.
-fn paths(path: &str, target: &Target) -> Vec<String> {
+fn paths(path: &str, target: &S3UrlTarget) -> Vec<String> {
     match &target.bucket {
         Some(bucket) if target.is_in_host => vec![format!("/{bucket}{path}")],
         Some(_) if !target.has_key && !path.ends_with('/') => vec![path.to_owned(), format!("{path}/")],
@@ -208,7 +210,7 @@ fn paths(path: &str, target: &Target) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::s3::host::Hosts;
+    use crate::s3::host::BucketHostParser;
 
     const SECRET: &str = "secret";
     /// `DATE_SENT` in seconds.
@@ -224,7 +226,7 @@ mod tests {
         let request =
             headers.iter().fold(http::Request::put(uri), |request, (name, value)| request.header(*name, *value));
         let mut head = request.body(()).expect("a request").into_parts().0;
-        let target = Hosts { domain: "s3.test".to_owned() }.target(&head);
+        let target = BucketHostParser { domain: "s3.test".to_owned() }.target(&head);
         verify_v2(&mut head, &target, SECRET, now * 1000).map_err(|error| error.code().as_str().to_owned())?;
         Ok(head)
     }

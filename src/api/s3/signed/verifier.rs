@@ -12,20 +12,20 @@ use s3s::{Body, HttpRequest, HttpResponse, S3Error, S3Request, S3Response, S3Res
 use super::unsigned_body::CARRIER_KEY;
 
 /// A body that is checked against its hash or its chunks' signatures as it is read, and the trailers that follow it.
-type Decoded = (Body, Option<TrailingHeaders>);
+type DecodedS3Body = (Body, Option<TrailingHeaders>);
 
 /// Returns the body of a correctly signed request, or the response with which s3s has refused it.
 pub(in crate::s3) async fn verify(
     mut service: S3ServiceBuilder,
-    key: Key,
+    key: S3SigningKey,
     request: HttpRequest,
-) -> S3Result<Result<Decoded, Box<HttpResponse>>> {
-    let catcher = Catcher::default();
+) -> S3Result<Result<DecodedS3Body, Box<HttpResponse>>> {
+    let capture = BodyCaptureRoute::default();
     service.set_auth(key);
-    service.set_route(catcher.clone());
+    service.set_route(capture.clone());
     let refusal = call(service, request).await?;
-    let caught = catcher.0.lock().take();
-    Ok(caught.ok_or_else(|| Box::new(refusal)))
+    let captured = capture.0.lock().take();
+    Ok(captured.ok_or_else(|| Box::new(refusal)))
 }
 
 pub(in crate::s3) async fn call(service: S3ServiceBuilder, request: HttpRequest) -> S3Result<HttpResponse> {
@@ -36,10 +36,10 @@ pub(in crate::s3) async fn call(service: S3ServiceBuilder, request: HttpRequest)
 /// A route that catches every request whose signature s3s has verified. The default `check_access` refuses a request
 /// without a signature.
 #[derive(Clone, Default)]
-struct Catcher(Arc<Mutex<Option<Decoded>>>);
+struct BodyCaptureRoute(Arc<Mutex<Option<DecodedS3Body>>>);
 
 #[async_trait::async_trait]
-impl S3Route for Catcher {
+impl S3Route for BodyCaptureRoute {
     fn is_match(&self, _: &Method, _: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {
         true
     }
@@ -51,12 +51,12 @@ impl S3Route for Catcher {
 }
 
 /// The one key that a request is signed with.
-pub(in crate::s3) struct Key {
+pub(in crate::s3) struct S3SigningKey {
     access_key: String,
     secret: SecretKey,
 }
 
-impl Key {
+impl S3SigningKey {
     pub(in crate::s3) fn new(access_key: &str, secret: &str) -> Self {
         Self { access_key: access_key.to_owned(), secret: SecretKey::from(secret) }
     }
@@ -68,7 +68,7 @@ impl Key {
 }
 
 #[async_trait::async_trait]
-impl S3Auth for Key {
+impl S3Auth for S3SigningKey {
     async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
         // The key was found by the same header, so the two differ only if s3s reads it differently.
         if access_key == self.access_key { Ok(self.secret.clone()) } else { Err(s3s::s3_error!(InvalidAccessKeyId)) }

@@ -2,24 +2,24 @@
 
 use serde::Serialize;
 
-use super::settings::{self, Document};
+use super::settings::{self, BucketDocumentArgs};
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::Session;
-use crate::table::{Table, counted, human_size, or_dash};
-use ringmaster_protocol::buckets::{DryRun, Setting};
+use crate::session::CliSession;
+use crate::table::{TextTable, counted, human_size, or_dash};
+use ringmaster_protocol::buckets::{BucketSettingName, LifecycleDryRunRequest};
 
 /// Prints pages as tables, with titles above the first row.
-struct Pages<'a> {
+struct PagePrinter<'a> {
     out: &'a Output,
     titles: Option<&'static [&'static str]>,
 }
 
-impl Pages<'_> {
+impl PagePrinter<'_> {
     fn print(&mut self, page: &impl Serialize, rows: impl ExactSizeIterator<Item = Vec<String>>) {
-        self.out.answer(page, |_| {
+        self.out.result(page, |_| {
             let titles = self.titles.take_if(|_| rows.len() > 0);
-            let mut table = titles.map_or_else(|| Table::new(&[]), |titles| Table::with_titles(&[], titles));
+            let mut table = titles.map_or_else(|| TextTable::new(&[]), |titles| TextTable::with_titles(&[], titles));
             rows.for_each(|row| table.row(row));
             table.render()
         });
@@ -30,16 +30,17 @@ fn yes_or_no(value: bool) -> String {
     if value { "yes" } else { "no" }.to_owned()
 }
 
-pub(super) async fn buckets(session: &Session) -> Result<(), CliError> {
+pub(super) async fn buckets(session: &CliSession) -> Result<(), CliError> {
     let titles = &["BUCKET", "OWNER", "PUBLIC", "PUBLISHED", "VERSIONING", "OBJECT LOCK"];
-    let (node, mut pages, mut cursor) = (session.directory()?, Pages { out: &session.out, titles: Some(titles) }, None);
+    let (node, mut pages, mut cursor) =
+        (session.directory()?, PagePrinter { out: &session.out, titles: Some(titles) }, None);
     loop {
         let page = node.buckets(cursor.as_deref()).await?;
         let rows = page.buckets.iter().map(|bucket| {
             vec![
                 bucket.name.clone(),
                 bucket.owner.clone(),
-                settings::publicity(bucket).0.to_owned(),
+                settings::visibility(bucket).0.to_owned(),
                 yes_or_no(bucket.published.is_some()),
                 or_dash(bucket.versioning.as_ref()),
                 or_dash(bucket.object_lock.then_some("Enabled")),
@@ -53,9 +54,10 @@ pub(super) async fn buckets(session: &Session) -> Result<(), CliError> {
     }
 }
 
-pub(super) async fn names(session: &Session) -> Result<(), CliError> {
+pub(super) async fn names(session: &CliSession) -> Result<(), CliError> {
     let titles = &["NAME", "OWNER", "IN USE", "HAS BEEN PUBLIC"];
-    let (node, mut pages, mut cursor) = (session.directory()?, Pages { out: &session.out, titles: Some(titles) }, None);
+    let (node, mut pages, mut cursor) =
+        (session.directory()?, PagePrinter { out: &session.out, titles: Some(titles) }, None);
     loop {
         let page = node.bucket_names(cursor.as_deref()).await?;
         let rows = page.names.iter();
@@ -69,14 +71,14 @@ pub(super) async fn names(session: &Session) -> Result<(), CliError> {
     }
 }
 
-pub(super) async fn removals(session: &Session, document: &Document) -> Result<(), CliError> {
-    let lifecycle = document.value(Setting::Lifecycle)?;
+pub(super) async fn removals(session: &CliSession, document: &BucketDocumentArgs) -> Result<(), CliError> {
+    let lifecycle = document.value(BucketSettingName::Lifecycle)?;
     let file_id = Some(settings::load(session, &document.bucket).await?.bucket.file_id);
-    let mut asked = DryRun { file_id, lifecycle, ..DryRun::default() };
-    let mut pages = Pages { out: &session.out, titles: Some(&["ACTION", "VERSION", "SIZE", "RULE", "KEY"]) };
+    let mut request = LifecycleDryRunRequest { file_id, lifecycle, ..LifecycleDryRunRequest::default() };
+    let mut pages = PagePrinter { out: &session.out, titles: Some(&["ACTION", "VERSION", "SIZE", "RULE", "KEY"]) };
     let (node, mut count, mut bytes) = (session.directory()?, 0, 0_u64);
     loop {
-        let page = node.lifecycle_dry_run(&asked).await?;
+        let page = node.lifecycle_dry_run(&request).await?;
         let rows = page.removals.iter();
         let rows = rows.map(|row| {
             vec![
@@ -90,12 +92,12 @@ pub(super) async fn removals(session: &Session, document: &Document) -> Result<(
         pages.print(&page, rows);
         count += page.removals.len() as u64;
         bytes = page.removals.iter().fold(bytes, |sum, row| sum.saturating_add(row.size));
-        asked.cursor = page.next_cursor;
-        if asked.cursor.is_none() || session.out.is_closed() {
+        request.cursor = page.next_cursor;
+        if request.cursor.is_none() || session.out.is_closed() {
             break;
         }
     }
-    if asked.cursor.is_none() && session.out.shows_progress() {
+    if request.cursor.is_none() && session.out.shows_progress() {
         Output::note(format!(
             "Would remove {} ({}). Nothing was changed.",
             counted(count, "item", "items"),

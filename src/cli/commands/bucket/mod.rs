@@ -6,28 +6,28 @@ mod settings;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
-use crate::remote::Remote;
-use crate::session::Session;
-use ringmaster_protocol::buckets::{BucketName, PublicAccessBlock, Setting};
-use settings::{Document, ObjectLock, Tags};
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use ringmaster_protocol::buckets::{BucketNameRequest, BucketSettingName, PublicAccessBlockConfig};
+use settings::{BucketDocumentArgs, BucketTagsArgs, ObjectLockArgs};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum BucketCommand {
     /// List your buckets, and mark those that are public
     ///
-    /// PUBLIC is `yes` if the bucket's policy or ACL admits everybody, `objects` if single objects have been given a public
-    /// ACL (`ls -l` marks them), and `limited` if the policy or ACL may admit particular users or networks.
+    /// PUBLIC is `yes` if the bucket's policy or ACL admits everybody, `objects` if single objects have been given a
+    /// public ACL (`ls -l` marks them), and `limited` if the policy or ACL may admit particular users or networks.
     #[command(visible_alias = "ls")]
     List,
     /// Show all settings of a bucket
-    Show(Bucket),
+    Show(BucketArgs),
     /// Show or set versioning, which keeps every version, also of deleted files
     ///
     /// Versions stay until a lifecycle rule or an explicit delete removes them. Versioning can be suspended, but not
     /// turned off.
     Versioning {
         #[command(flatten)]
-        bucket: Bucket,
+        bucket: BucketArgs,
         /// The new state
         #[arg(value_parser = ["enable", "suspend"])]
         state: Option<String>,
@@ -36,14 +36,14 @@ pub(crate) enum Command {
     ///
     /// Object lock needs versioning and cannot be turned off. The default period applies to new versions. In compliance
     /// mode, nobody can delete them before it ends, not even an admin.
-    ObjectLock(ObjectLock),
+    ObjectLock(ObjectLockArgs),
     /// Show or replace the lifecycle rules, which delete old files and versions
     ///
     /// FILE has the JSON of `aws s3api put-bucket-lifecycle-configuration`, such as
     /// {"Rules": [{"Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 30}}]}
     Lifecycle {
         #[command(flatten)]
-        document: Document,
+        document: BucketDocumentArgs,
         /// Change nothing; list what the rules in FILE, or else the stored rules, would remove now
         #[arg(short = 'n', long, conflicts_with = "clear")]
         dry_run: bool,
@@ -53,7 +53,7 @@ pub(crate) enum Command {
     /// FILE has the JSON of `aws s3api put-bucket-policy`.
     Policy {
         #[command(flatten)]
-        document: Document,
+        document: BucketDocumentArgs,
         /// Replace the policy by one that lets everybody download objects, but not list them
         #[arg(long, conflicts_with_all = ["file", "clear"])]
         public_read: bool,
@@ -64,7 +64,7 @@ pub(crate) enum Command {
     /// group:AllUsers or group:AuthenticatedUsers.
     Acl {
         #[command(flatten)]
-        document: Document,
+        document: BucketDocumentArgs,
         /// Use one of Amazon's predefined ACLs; public-read lets everybody list the bucket, but not download
         #[arg(long, conflicts_with_all = ["file", "clear"])]
         #[arg(value_parser = ["private", "public-read", "public-read-write", "authenticated-read"])]
@@ -73,7 +73,7 @@ pub(crate) enum Command {
     /// Show or set object ownership; BucketOwnerEnforced disables ACLs
     Ownership {
         #[command(flatten)]
-        bucket: Bucket,
+        bucket: BucketArgs,
         /// The new setting
         #[arg(value_parser = ["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter", "none"])]
         ownership: Option<String>,
@@ -82,7 +82,7 @@ pub(crate) enum Command {
     PublicAccess {
         /// The bucket
         #[arg(required_unless_present = "cluster")]
-        bucket: Option<Remote>,
+        bucket: Option<RemoteArg>,
         /// Apply to every bucket of the cluster (admins only)
         #[arg(long, conflicts_with = "bucket")]
         cluster: bool,
@@ -97,72 +97,78 @@ pub(crate) enum Command {
     ///
     /// FILE has the JSON of `aws s3api put-bucket-cors`, such as
     /// {"CORSRules": [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}]}
-    Cors(Document),
+    Cors(BucketDocumentArgs),
     /// Show or replace the bucket's tags
-    Tags(Tags),
+    Tags(BucketTagsArgs),
     /// Claim the bucket's name cluster-wide, so that others can address it; this grants no access
-    Publish(Bucket),
+    Publish(BucketArgs),
     /// Give up the bucket's cluster-wide name
-    Unpublish(Bucket),
+    Unpublish(BucketArgs),
     /// Use a bucket that another user has shared with you through S3, under its published name
-    Attach(Name),
+    Attach(PublishedNameArgs),
     /// Stop using an attached bucket through S3
-    Detach(Name),
+    Detach(PublishedNameArgs),
     /// List the published and reserved names of the cluster (admins only)
     Names,
     /// Free a published or reserved name for other buckets (admins only)
     ///
     /// Existing public URLs with this name then lead to whichever bucket publishes it next.
-    Free(Name),
+    Free(PublishedNameArgs),
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Bucket {
+pub(crate) struct BucketArgs {
     /// The bucket: one of your top-level directories
-    bucket: Remote,
+    bucket: RemoteArg,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Name {
+pub(crate) struct PublishedNameArgs {
     /// The published name of the bucket
     name: String,
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: BucketCommand, session: &CliSession) -> Result<(), CliError> {
     let node = session.directory()?;
-    let done = |()| session.out.answer(&json!({}), |_| String::new());
+    let done = |()| session.out.result(&json!({}), |_| String::new());
     let (bucket, setting, value) = match command {
-        Command::List => return listing::buckets(session).await,
-        Command::Names => return listing::names(session).await,
-        Command::Lifecycle { document, dry_run: true } => return listing::removals(session, &document).await,
-        Command::Show(Bucket { bucket }) => return settings::show(session, &bucket).await,
-        Command::Attach(Name { name }) => return Ok(node.attach_bucket(&BucketName { name }, true).await.map(done)?),
-        Command::Detach(Name { name }) => {
-            return Ok(node.attach_bucket(&BucketName { name }, false).await.map(done)?);
+        BucketCommand::List => return listing::buckets(session).await,
+        BucketCommand::Names => return listing::names(session).await,
+        BucketCommand::Lifecycle { document, dry_run: true } => return listing::removals(session, &document).await,
+        BucketCommand::Show(BucketArgs { bucket }) => return settings::show(session, &bucket).await,
+        BucketCommand::Attach(PublishedNameArgs { name }) => {
+            return Ok(node.attach_bucket(&BucketNameRequest { name }, true).await.map(done)?);
         }
-        Command::Free(Name { name }) => return Ok(node.free_bucket_name(&BucketName { name }).await.map(done)?),
-        Command::PublicAccess { bucket, block, unblock, .. } => {
-            let change = (block || unblock).then_some(PublicAccessBlock::all(block));
+        BucketCommand::Detach(PublishedNameArgs { name }) => {
+            return Ok(node.attach_bucket(&BucketNameRequest { name }, false).await.map(done)?);
+        }
+        BucketCommand::Free(PublishedNameArgs { name }) => {
+            return Ok(node.free_bucket_name(&BucketNameRequest { name }).await.map(done)?);
+        }
+        BucketCommand::PublicAccess { bucket, block, unblock, .. } => {
+            let change = (block || unblock).then_some(PublicAccessBlockConfig::all(block));
             let Some(bucket) = bucket else { return settings::cluster_block(session, change).await };
-            (bucket, Setting::PublicAccessBlock, change.map(|all| json!(block.then_some(all))))
+            (bucket, BucketSettingName::PublicAccessBlock, change.map(|all| json!(block.then_some(all))))
         }
-        Command::Versioning { bucket: Bucket { bucket }, state } => {
+        BucketCommand::Versioning { bucket: BucketArgs { bucket }, state } => {
             let state = state.map(|state| if state == "enable" { "Enabled" } else { "Suspended" });
-            (bucket, Setting::Versioning, state.map(Value::from))
+            (bucket, BucketSettingName::Versioning, state.map(Value::from))
         }
-        Command::Ownership { bucket: Bucket { bucket }, ownership } => {
-            (bucket, Setting::Ownership, ownership.map(|word| json!((word != "none").then_some(word))))
+        BucketCommand::Ownership { bucket: BucketArgs { bucket }, ownership } => {
+            (bucket, BucketSettingName::Ownership, ownership.map(|word| json!((word != "none").then_some(word))))
         }
-        Command::ObjectLock(lock) => lock.request(),
-        Command::Tags(tags) => tags.request()?,
-        Command::Policy { document, public_read: true } => document.public_read(session).await?,
-        Command::Policy { document, .. } => document.request(Setting::Policy)?,
-        Command::Lifecycle { document, .. } => document.request(Setting::Lifecycle)?,
-        Command::Acl { document, canned: Some(name) } => (document.bucket, Setting::Acl, Some(name.into())),
-        Command::Acl { document, .. } => document.request(Setting::Acl)?,
-        Command::Cors(document) => document.request(Setting::Cors)?,
-        Command::Publish(Bucket { bucket }) => (bucket, Setting::Published, Some(true.into())),
-        Command::Unpublish(Bucket { bucket }) => (bucket, Setting::Published, Some(false.into())),
+        BucketCommand::ObjectLock(lock) => lock.request(),
+        BucketCommand::Tags(tags) => tags.request()?,
+        BucketCommand::Policy { document, public_read: true } => document.public_read(session).await?,
+        BucketCommand::Policy { document, .. } => document.request(BucketSettingName::Policy)?,
+        BucketCommand::Lifecycle { document, .. } => document.request(BucketSettingName::Lifecycle)?,
+        BucketCommand::Acl { document, canned: Some(name) } => {
+            (document.bucket, BucketSettingName::Acl, Some(name.into()))
+        }
+        BucketCommand::Acl { document, .. } => document.request(BucketSettingName::Acl)?,
+        BucketCommand::Cors(document) => document.request(BucketSettingName::Cors)?,
+        BucketCommand::Publish(BucketArgs { bucket }) => (bucket, BucketSettingName::Published, Some(true.into())),
+        BucketCommand::Unpublish(BucketArgs { bucket }) => (bucket, BucketSettingName::Published, Some(false.into())),
     };
     match value {
         Some(value) => settings::change(session, &bucket, setting, value).await,

@@ -8,19 +8,21 @@ use serde_json::{Map, Value, json};
 
 use crate::error::CliError;
 use crate::output::Output;
-use crate::remote::Remote;
-use crate::session::Session;
-use crate::table::Table;
+use crate::remote::RemoteArg;
+use crate::session::CliSession;
+use crate::table::TextTable;
 use ringmaster_protocol::api::MAX_JSON_BYTES;
-use ringmaster_protocol::buckets::{BucketInfo, BucketSettings, PublicAccessBlock, SetBucket, Setting};
+use ringmaster_protocol::buckets::{
+    BucketInfo, BucketSettingName, BucketSettingsResponse, PublicAccessBlockConfig, SetBucketRequest,
+};
 
 /// A bucket, one of its settings, and the new value. Without a value, the setting is only shown.
-type Request = (Remote, Setting, Option<Value>);
+type BucketSettingRequest = (RemoteArg, BucketSettingName, Option<Value>);
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Document {
+pub(crate) struct BucketDocumentArgs {
     /// The bucket: one of your top-level directories
-    pub(super) bucket: Remote,
+    pub(super) bucket: RemoteArg,
     /// JSON file with the new setting, or - for standard input
     file: Option<PathBuf>,
     /// Remove the setting
@@ -28,13 +30,13 @@ pub(crate) struct Document {
     clear: bool,
 }
 
-impl Document {
-    pub(super) fn request(self, setting: Setting) -> Result<Request, CliError> {
+impl BucketDocumentArgs {
+    pub(super) fn request(self, setting: BucketSettingName) -> Result<BucketSettingRequest, CliError> {
         let value = self.value(setting)?;
         Ok((self.bucket, setting, value))
     }
 
-    pub(super) fn value(&self, setting: Setting) -> Result<Option<Value>, CliError> {
+    pub(super) fn value(&self, setting: BucketSettingName) -> Result<Option<Value>, CliError> {
         let Some(file) = &self.file else { return Ok(self.clear.then_some(Value::Null)) };
         let text = read(file).map_err(|error| CliError::local(format!("cannot read {}", file.display()), &error))?;
         if text.len() > MAX_JSON_BYTES {
@@ -46,17 +48,17 @@ impl Document {
                 Err(CliError::usage(format!("{} has no setting; to remove it, use --clear", file.display())))
             }
             // A policy is stored as the text that was sent.
-            Ok(_) if setting == Setting::Policy => Ok(Some(text.into())),
+            Ok(_) if setting == BucketSettingName::Policy => Ok(Some(text.into())),
             Ok(value) => Ok(Some(value)),
         }
     }
 
-    pub(super) async fn public_read(self, session: &Session) -> Result<Request, CliError> {
+    pub(super) async fn public_read(self, session: &CliSession) -> Result<BucketSettingRequest, CliError> {
         let name = load(session, &self.bucket).await?.bucket.name;
         let resource = format!("arn:aws:s3:::{name}/*");
         let statement = json!({"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": resource});
         let policy = json!({"Version": "2012-10-17", "Statement": [statement]});
-        Ok((self.bucket, Setting::Policy, Some(format!("{policy:#}").into())))
+        Ok((self.bucket, BucketSettingName::Policy, Some(format!("{policy:#}").into())))
     }
 }
 
@@ -68,9 +70,9 @@ fn read(file: &Path) -> io::Result<String> {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct ObjectLock {
+pub(crate) struct ObjectLockArgs {
     /// The bucket: one of your top-level directories
-    bucket: Remote,
+    bucket: RemoteArg,
     /// Enable object lock without a default period, or remove the default
     #[arg(long, conflicts_with = "mode")]
     no_default: bool,
@@ -85,18 +87,18 @@ pub(crate) struct ObjectLock {
     years: Option<u32>,
 }
 
-impl ObjectLock {
-    pub(super) fn request(self) -> Request {
+impl ObjectLockArgs {
+    pub(super) fn request(self) -> BucketSettingRequest {
         let default =
             self.mode.map(|mode| json!({"Mode": mode.to_uppercase(), "Days": self.days, "Years": self.years}));
-        (self.bucket, Setting::ObjectLock, default.or_else(|| self.no_default.then(|| json!({}))))
+        (self.bucket, BucketSettingName::ObjectLock, default.or_else(|| self.no_default.then(|| json!({}))))
     }
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Tags {
+pub(crate) struct BucketTagsArgs {
     /// The bucket: one of your top-level directories
-    bucket: Remote,
+    bucket: RemoteArg,
     /// The new tags, which replace all existing ones
     #[arg(value_name = "NAME=VALUE")]
     tags: Vec<String>,
@@ -105,8 +107,8 @@ pub(crate) struct Tags {
     clear: bool,
 }
 
-impl Tags {
-    pub(super) fn request(self) -> Result<Request, CliError> {
+impl BucketTagsArgs {
+    pub(super) fn request(self) -> Result<BucketSettingRequest, CliError> {
         let mut tags = Map::new();
         for tag in &self.tags {
             let (name, value) =
@@ -116,31 +118,40 @@ impl Tags {
             }
         }
         let value = if tags.is_empty() { self.clear.then_some(Value::Null) } else { Some(tags.into()) };
-        Ok((self.bucket, Setting::Tags, value))
+        Ok((self.bucket, BucketSettingName::Tags, value))
     }
 }
 
-pub(super) async fn load(session: &Session, bucket: &Remote) -> Result<BucketSettings, CliError> {
+pub(super) async fn load(session: &CliSession, bucket: &RemoteArg) -> Result<BucketSettingsResponse, CliError> {
     session.directory()?.bucket_settings(&bucket.name()).await.map_err(|error| CliError::from(error).about(bucket))
 }
 
-pub(super) async fn change(session: &Session, bucket: &Remote, setting: Setting, value: Value) -> Result<(), CliError> {
+pub(super) async fn change(
+    session: &CliSession,
+    bucket: &RemoteArg,
+    setting: BucketSettingName,
+    value: Value,
+) -> Result<(), CliError> {
     let file_id = Some(load(session, bucket).await?.bucket.file_id);
-    let change = SetBucket { file_id, path: None, setting, value };
+    let change = SetBucketRequest { file_id, path: None, setting, value };
     session.directory()?.set_bucket(&change).await.map_err(|error| CliError::from(error).about(bucket))?;
-    session.out.done(&load(session, bucket).await?, describe);
+    session.out.success(&load(session, bucket).await?, describe);
     Ok(())
 }
 
-pub(super) async fn show(session: &Session, bucket: &Remote) -> Result<(), CliError> {
-    session.out.answer(&load(session, bucket).await?, describe);
+pub(super) async fn show(session: &CliSession, bucket: &RemoteArg) -> Result<(), CliError> {
+    session.out.result(&load(session, bucket).await?, describe);
     Ok(())
 }
 
 /// Prints a document in the form that its command reads, so that it can be saved, edited and set again.
-pub(super) async fn show_one(session: &Session, bucket: &Remote, setting: Setting) -> Result<(), CliError> {
+pub(super) async fn show_one(
+    session: &CliSession,
+    bucket: &RemoteArg,
+    setting: BucketSettingName,
+) -> Result<(), CliError> {
     let value = load(session, bucket).await?.settings.remove(&setting).unwrap_or_default();
-    session.out.answer(&value, |value| match value {
+    session.out.result(&value, |value| match value {
         Value::Null => String::new(),
         // Tabs and carriage returns would be printed as escapes, which are not valid between JSON tokens.
         Value::String(text) => format!("{}\n", text.replace('\r', "").replace('\t', "  ").trim_end()),
@@ -152,17 +163,20 @@ pub(super) async fn show_one(session: &Session, bucket: &Remote, setting: Settin
     Ok(())
 }
 
-pub(super) async fn cluster_block(session: &Session, change: Option<PublicAccessBlock>) -> Result<(), CliError> {
+pub(super) async fn cluster_block(
+    session: &CliSession,
+    change: Option<PublicAccessBlockConfig>,
+) -> Result<(), CliError> {
     let node = session.directory()?;
     if let Some(block) = change {
         node.set_public_access_block(&block).await?;
     }
-    session.out.answer(&node.public_access_block().await?, |block| format!("{:#}\n", json!(block)));
+    session.out.result(&node.public_access_block().await?, |block| format!("{:#}\n", json!(block)));
     Ok(())
 }
 
 /// The widest access that the bucket gives through S3, as one word and as an explanation.
-pub(super) const fn publicity(bucket: &BucketInfo) -> (&'static str, &'static str) {
+pub(super) const fn visibility(bucket: &BucketInfo) -> (&'static str, &'static str) {
     if bucket.public {
         ("yes", "YES: its policy or ACL gives everybody access")
     } else if bucket.public_objects {
@@ -174,27 +188,35 @@ pub(super) const fn publicity(bucket: &BucketInfo) -> (&'static str, &'static st
     }
 }
 
-fn describe(found: &BucketSettings) -> String {
-    let (bucket, mut table) = (&found.bucket, Table::new(&[]));
+fn describe(response: &BucketSettingsResponse) -> String {
+    let (bucket, mut table) = (&response.bucket, TextTable::new(&[]));
     let mut row = |name: &str, value: &str| table.row(vec![format!("{name}:"), value.to_owned()]);
     row("bucket", &bucket.name);
-    row("public", publicity(bucket).1);
+    row("public", visibility(bucket).1);
     row("published as", bucket.published.as_deref().unwrap_or("-"));
     for (setting, name) in [
-        (Setting::Versioning, "versioning"),
-        (Setting::ObjectLock, "object-lock"),
-        (Setting::Lifecycle, "lifecycle"),
-        (Setting::Policy, "policy"),
-        (Setting::Acl, "acl"),
-        (Setting::Ownership, "ownership"),
-        (Setting::PublicAccessBlock, "public-access"),
-        (Setting::Cors, "cors"),
-        (Setting::Tags, "tags"),
+        (BucketSettingName::Versioning, "versioning"),
+        (BucketSettingName::ObjectLock, "object-lock"),
+        (BucketSettingName::Lifecycle, "lifecycle"),
+        (BucketSettingName::Policy, "policy"),
+        (BucketSettingName::Acl, "acl"),
+        (BucketSettingName::Ownership, "ownership"),
+        (BucketSettingName::PublicAccessBlock, "public-access"),
+        (BucketSettingName::Cors, "cors"),
+        (BucketSettingName::Tags, "tags"),
     ] {
-        let summary = match (setting, found.settings.get(&setting)) {
+        let summary = match (setting, response.settings.get(&setting)) {
             (_, None) => "-".to_owned(),
-            (Setting::Lifecycle | Setting::Policy | Setting::Acl | Setting::Cors, _) => "set".to_owned(),
-            (Setting::ObjectLock, Some(lock)) if *lock == json!({}) => "enabled, no default period".to_owned(),
+            (
+                BucketSettingName::Lifecycle
+                | BucketSettingName::Policy
+                | BucketSettingName::Acl
+                | BucketSettingName::Cors,
+                _,
+            ) => "set".to_owned(),
+            (BucketSettingName::ObjectLock, Some(lock)) if *lock == json!({}) => {
+                "enabled, no default period".to_owned()
+            }
             (_, Some(Value::String(word))) => word.clone(),
             (_, Some(value)) => value.to_string(),
         };

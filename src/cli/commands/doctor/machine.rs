@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use rustix::fs::Access;
 use url::Url;
 
-use super::report::{Check, Report};
-use super::servers::{Node, Servers};
+use super::report::{DoctorCheck, DoctorReport};
+use super::servers::{ConfiguredNode, ConfiguredServers};
 use crate::listening;
 use crate::table::human_size;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::task::spawn_blocking;
-use ringmaster_trust::{CertificateFaults, Pair};
+use ringmaster_trust::{CertificateFaults, CertificateKeyPair};
 
 const GIB: u64 = 1 << 30;
 /// The sync latency is the median of this many syncs, or of those that fit into [`SYNC_BUDGET`].
@@ -23,10 +23,10 @@ const SYNC_BUDGET: Duration = Duration::from_secs(1);
 /// After this long the disk counts as hanging.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) const RENEW: &str = "replace the files of tls.certificate and tls.key; `ringmaster serve` renews its own \
+pub(super) const RENEW_HINT: &str = "replace the files of tls.certificate and tls.key; `ringmaster serve` renews its own \
                                 certificate when it starts, and `ringmaster certificate --role node` issues one";
 
-pub(super) async fn check(servers: &Servers, ca_file: Option<&Path>, report: &mut Report) {
+pub(super) async fn check(servers: &ConfiguredServers, ca_file: Option<&Path>, report: &mut DoctorReport) {
     let mut taken = Vec::new();
     for node in &servers.nodes {
         let config = &node.config;
@@ -54,23 +54,23 @@ pub(super) async fn check(servers: &Servers, ca_file: Option<&Path>, report: &mu
 
 /// `taken` collects the sockets of the servers that were checked before.
 fn ports(
-    who: &str,
+    server_name: &str,
     is_running: bool,
     sockets: &[(&str, SocketAddr)],
     taken: &mut Vec<SocketAddr>,
-    report: &mut Report,
+    report: &mut DoctorReport,
 ) {
-    let mut in_order = true;
+    let mut all_ok = true;
     for (key, socket) in sockets {
         match listening::reserve(*socket) {
             _ if taken.contains(socket) => report.failed(
-                Check::Ports,
+                DoctorCheck::Ports,
                 format!("two servers are configured to listen on {socket}"),
-                format!("choose another port with {key} for {who}"),
+                format!("choose another port with {key} for {server_name}"),
             ),
             Ok(_) if is_running => report.warning(
-                Check::Ports,
-                format!("{who} is running, but does not listen on {socket} ({key})"),
+                DoctorCheck::Ports,
+                format!("{server_name} is running, but does not listen on {socket} ({key})"),
                 "restart it if its configuration has changed; run `doctor` with the same RINGMASTER__ variables",
             ),
             Ok(_) => continue,
@@ -79,27 +79,27 @@ fn ports(
             }
             Err(error) => {
                 let (problem, fix) = listening::explain(*socket, key, &error);
-                report.failed(Check::Ports, format!("{who} {problem}"), fix);
+                report.failed(DoctorCheck::Ports, format!("{server_name} {problem}"), fix);
             }
         }
-        in_order = false;
+        all_ok = false;
     }
     taken.extend(sockets.iter().map(|(_, socket)| *socket));
     let listed = sockets.iter().map(|(_, socket)| socket.to_string()).collect::<Vec<_>>().join(", ");
-    if in_order && is_running {
-        report.ok(Check::Ports, format!("{who} is running and listens on {listed}"));
-    } else if in_order {
-        report.ok(Check::Ports, format!("{who} is not running; its ports are free: {listed}"));
+    if all_ok && is_running {
+        report.ok(DoctorCheck::Ports, format!("{server_name} is running and listens on {listed}"));
+    } else if all_ok {
+        report.ok(DoctorCheck::Ports, format!("{server_name} is not running; its ports are free: {listed}"));
     }
 }
 
-fn certificate(node: &Node, ca_file: Option<&Path>, report: &mut Report) {
-    let check = Check::Certificates;
+fn certificate(node: &ConfiguredNode, ca_file: Option<&Path>, report: &mut DoctorReport) {
+    let check = DoctorCheck::Certificates;
     let Some((certificate, key)) = node.config.tls() else { return };
     let (shown, now_ms) = (certificate.display().to_string(), SharedClock::system().wall_ms());
-    match Pair::read(certificate, key) {
-        Ok(pair) => report.expiry(&shown, pair.ends_ms, now_ms, RENEW),
-        Err(error) => return report.failed(check, format!("{error:#}"), RENEW),
+    match CertificateKeyPair::read(certificate, key) {
+        Ok(pair) => report.expiry(&shown, pair.ends_ms, now_ms, RENEW_HINT),
+        Err(error) => return report.failed(check, format!("{error:#}"), RENEW_HINT),
     }
     let url = node.config.node.advertise().as_str().parse::<Url>().ok();
     let host = url.as_ref().and_then(Url::host_str).unwrap_or_default();
@@ -127,7 +127,7 @@ fn nearest_existing(folder: &Path) -> &Path {
 }
 
 /// Checks the disk of a data directory against the `reserve` for its size. Returns whether the directory is writable.
-fn disk(folder: &Path, reserve: impl Fn(u64) -> u64, fix: &str, report: &mut Report) -> bool {
+fn disk(folder: &Path, reserve: impl Fn(u64) -> u64, fix: &str, report: &mut DoctorReport) -> bool {
     let (shown, existing) = (folder.display(), nearest_existing(folder));
     let writable = if existing.is_dir() {
         rustix::fs::access(existing, Access::WRITE_OK | Access::EXEC_OK).and_then(|()| rustix::fs::statvfs(existing))
@@ -138,7 +138,7 @@ fn disk(folder: &Path, reserve: impl Fn(u64) -> u64, fix: &str, report: &mut Rep
         Ok(space) => space,
         Err(error) => {
             let fix = "run `doctor` as the server's user; that user must own the directory, on a writable file system";
-            report.failed(Check::Disk, format!("cannot write to {shown}: {error}"), fix);
+            report.failed(DoctorCheck::Disk, format!("cannot write to {shown}: {error}"), fix);
             return false;
         }
     };
@@ -146,16 +146,16 @@ fn disk(folder: &Path, reserve: impl Fn(u64) -> u64, fix: &str, report: &mut Rep
     let reserve = reserve(total);
     let message = format!("{shown} has {} free; writes stop below {}", human_size(free), human_size(reserve));
     if free < reserve {
-        report.failed(Check::Disk, message, fix);
+        report.failed(DoctorCheck::Disk, message, fix);
     } else if free < reserve.saturating_mul(2) {
-        report.warning(Check::Disk, message, fix);
+        report.warning(DoctorCheck::Disk, message, fix);
     } else {
-        report.ok(Check::Disk, message);
+        report.ok(DoctorCheck::Disk, message);
     }
     true
 }
 
-async fn sync(folder: &Path, election_min: Duration, report: &mut Report) {
+async fn sync(folder: &Path, election_min: Duration, report: &mut DoctorReport) {
     let (shown, existing) = (folder.display(), nearest_existing(folder).to_owned());
     let measuring = spawn_blocking(move || median_sync(&existing));
     let measured = match tokio::time::timeout(SYNC_TIMEOUT, measuring).await {
@@ -165,7 +165,7 @@ async fn sync(folder: &Path, election_min: Duration, report: &mut Report) {
     match measured {
         Ok(median) => report.sync(&format!("in {shown}"), median, election_min),
         Err(error) => report.failed(
-            Check::Sync,
+            DoctorCheck::Sync,
             format!("cannot sync a file in {shown}: {error}"),
             "check the disk's free space, and the kernel log (`dmesg`) for I/O errors",
         ),

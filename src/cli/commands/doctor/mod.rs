@@ -10,22 +10,22 @@ mod servers;
 
 use std::path::PathBuf;
 
-use self::report::{Check, Report, Verdict};
-use self::servers::Servers;
-use crate::error::{CliError, Exit};
-use crate::session::{EXIT_DEGRADED, Session};
+use self::report::{DoctorCheck, DoctorReport, DoctorVerdict};
+use self::servers::ConfiguredServers;
+use crate::error::{CliError, CliExitCode};
+use crate::session::{CliSession, EXIT_DEGRADED};
 
 /// Check an installation and print the fix for each problem
 ///
-/// With DIR or --config, it checks this machine: configuration, ports, certificates, disk space and sync latency. In any
-/// case it checks clocks, certificates and reachability of the cluster's nodes. With a login, it also checks the file servers
-/// and what the cluster reports about itself. Run it on each machine.
+/// With DIR or --config, it checks this machine: configuration, ports, certificates, disk space and sync latency. In
+/// any case it checks clocks, certificates and reachability of the cluster's nodes. With a login, it also checks the
+/// file servers and what the cluster reports about itself. Run it on each machine.
 ///
 /// It changes nothing, and works whether or not the servers are running.
 ///
 /// Exit codes: 0 no problems; 4 only warnings; 1 at least one check failed.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct DoctorArgs {
     /// The data folder of `ringmaster serve`
     #[arg(value_name = "DIR")]
     folder: Option<PathBuf>,
@@ -34,26 +34,26 @@ pub(crate) struct Args {
     config: Vec<PathBuf>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
-    let mut report = Report::default();
+pub(super) async fn run(args: DoctorArgs, session: &CliSession) -> Result<(), CliError> {
+    let mut report = DoctorReport::default();
     if args.folder.is_none() && args.config.is_empty() {
         report.skipped(
-            Check::Config,
+            DoctorCheck::Config,
             "to check this machine too, pass the folder of `ringmaster serve` or --config FILE",
         );
     }
-    let servers = Servers::load(args.folder.as_deref(), &args.config, &mut report);
+    let servers = ConfiguredServers::load(args.folder.as_deref(), &args.config, &mut report);
     let ca_file = session.given_ca_file()?;
     machine::check(&servers, ca_file.as_deref(), &mut report).await;
     // An invalid configuration does not say which cluster is meant.
-    if !servers.is_empty() || report.verdict() != Verdict::Failed {
+    if !servers.is_empty() || report.verdict() != DoctorVerdict::Failed {
         network::check(&servers, session, &mut report).await;
     }
     session.leave_login_unchanged();
     session.set_exit_code(match report.verdict() {
-        Verdict::Failed => Exit::Refused.code(),
-        Verdict::Warning => EXIT_DEGRADED,
-        Verdict::Ok | Verdict::Skipped => 0,
+        DoctorVerdict::Failed => CliExitCode::Refused.code(),
+        DoctorVerdict::Warning => EXIT_DEGRADED,
+        DoctorVerdict::Ok | DoctorVerdict::Skipped => 0,
     });
     report.print(&session.out);
     Ok(())

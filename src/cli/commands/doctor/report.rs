@@ -14,7 +14,7 @@ const EXPIRY_WARNING_DAYS: u64 = 30;
 
 /// The categories of checks, in output order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Check {
+pub(super) enum DoctorCheck {
     Config,
     Ports,
     Certificates,
@@ -25,7 +25,7 @@ pub(super) enum Check {
     Data,
 }
 
-impl Check {
+impl DoctorCheck {
     const fn name(self) -> &'static str {
         match self {
             Self::Config => "config",
@@ -40,7 +40,7 @@ impl Check {
     }
 }
 
-impl Serialize for Check {
+impl Serialize for DoctorCheck {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name())
     }
@@ -49,7 +49,7 @@ impl Serialize for Check {
 /// The result of a check, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Verdict {
+pub(super) enum DoctorVerdict {
     Skipped,
     Ok,
     Warning,
@@ -57,41 +57,51 @@ pub(super) enum Verdict {
 }
 
 #[derive(PartialEq, Eq, Serialize)]
-struct Finding {
-    check: Check,
-    status: Verdict,
+struct DoctorFinding {
+    check: DoctorCheck,
+    status: DoctorVerdict,
     message: String,
     fix: Option<String>,
 }
 
 #[derive(Default)]
-pub(super) struct Report(Vec<Finding>);
+pub(super) struct DoctorReport(Vec<DoctorFinding>);
 
-impl Report {
-    pub(super) fn ok(&mut self, check: Check, message: impl Into<String>) {
-        self.add(Finding { check, status: Verdict::Ok, message: message.into(), fix: None });
+impl DoctorReport {
+    pub(super) fn ok(&mut self, check: DoctorCheck, message: impl Into<String>) {
+        self.add(DoctorFinding { check, status: DoctorVerdict::Ok, message: message.into(), fix: None });
     }
 
-    pub(super) fn skipped(&mut self, check: Check, message: impl Into<String>) {
-        self.add(Finding { check, status: Verdict::Skipped, message: message.into(), fix: None });
+    pub(super) fn skipped(&mut self, check: DoctorCheck, message: impl Into<String>) {
+        self.add(DoctorFinding { check, status: DoctorVerdict::Skipped, message: message.into(), fix: None });
     }
 
-    pub(super) fn warning(&mut self, check: Check, message: impl Into<String>, fix: impl Into<String>) {
-        self.add(Finding { check, status: Verdict::Warning, message: message.into(), fix: Some(fix.into()) });
+    pub(super) fn warning(&mut self, check: DoctorCheck, message: impl Into<String>, fix: impl Into<String>) {
+        self.add(DoctorFinding {
+            check,
+            status: DoctorVerdict::Warning,
+            message: message.into(),
+            fix: Some(fix.into()),
+        });
     }
 
-    pub(super) fn failed(&mut self, check: Check, message: impl Into<String>, fix: impl Into<String>) {
-        self.add(Finding { check, status: Verdict::Failed, message: message.into(), fix: Some(fix.into()) });
+    pub(super) fn failed(&mut self, check: DoctorCheck, message: impl Into<String>, fix: impl Into<String>) {
+        self.add(DoctorFinding {
+            check,
+            status: DoctorVerdict::Failed,
+            message: message.into(),
+            fix: Some(fix.into()),
+        });
     }
 
     /// A failure whose fix is the error's hints, or `fix` if it has none.
-    pub(super) fn error(&mut self, check: Check, error: &CliError, fix: &str) {
+    pub(super) fn error(&mut self, check: DoctorCheck, error: &CliError, fix: &str) {
         let (message, hints) = parts(error);
         self.failed(check, message, if hints.is_empty() { fix.to_owned() } else { hints.join("; ") });
     }
 
     /// Adds a finding unless it is a duplicate, which is common with two servers on one machine.
-    fn add(&mut self, finding: Finding) {
+    fn add(&mut self, finding: DoctorFinding) {
         if !self.0.contains(&finding) {
             self.0.push(finding);
         }
@@ -101,17 +111,17 @@ impl Report {
         other.0.into_iter().for_each(|finding| self.add(finding));
     }
 
-    pub(super) fn has(&self, check: Check) -> bool {
+    pub(super) fn has(&self, check: DoctorCheck) -> bool {
         self.0.iter().any(|finding| finding.check == check)
     }
 
-    pub(super) fn verdict(&self) -> Verdict {
-        self.0.iter().map(|finding| finding.status).fold(Verdict::Ok, Verdict::max)
+    pub(super) fn verdict(&self) -> DoctorVerdict {
+        self.0.iter().map(|finding| finding.status).fold(DoctorVerdict::Ok, DoctorVerdict::max)
     }
 
     /// Checks a certificate's expiry. Both times are in milliseconds since the Unix epoch.
     pub(super) fn expiry(&mut self, subject: &str, expiry_ms: Option<u64>, now_ms: u64, fix: &str) {
-        let check = Check::Certificates;
+        let check = DoctorCheck::Certificates;
         match expiry_ms.map(|expiry_ms| expiry_ms.checked_sub(now_ms).map(|left_ms| left_ms / DAY_MS)) {
             None => self.ok(check, format!("{subject} does not expire")),
             Some(None) => self.failed(check, format!("{subject} has expired"), fix),
@@ -137,22 +147,22 @@ impl Report {
             2 * seconds
         );
         if median > election_min * 2 / 5 {
-            self.failed(Check::Sync, message, fix);
+            self.failed(DoctorCheck::Sync, message, fix);
         } else if median > election_min / 5 {
-            self.warning(Check::Sync, message, fix);
+            self.warning(DoctorCheck::Sync, message, fix);
         } else {
-            self.ok(Check::Sync, message);
+            self.ok(DoctorCheck::Sync, message);
         }
     }
 
     pub(super) fn print(mut self, out: &Output) {
         #[derive(Serialize)]
-        struct Printed {
-            status: Verdict,
-            checks: Vec<Finding>,
+        struct DoctorOutput {
+            status: DoctorVerdict,
+            checks: Vec<DoctorFinding>,
         }
         self.0.sort_by_key(|finding| finding.check);
-        out.answer(&Printed { status: self.verdict(), checks: self.0 }, |printed| describe(&printed.checks));
+        out.result(&DoctorOutput { status: self.verdict(), checks: self.0 }, |printed| describe(&printed.checks));
     }
 }
 
@@ -163,22 +173,22 @@ pub(super) fn parts(error: &CliError) -> (String, Vec<String>) {
     (parts.next().unwrap_or_default(), parts.collect())
 }
 
-fn describe(findings: &[Finding]) -> String {
+fn describe(findings: &[DoctorFinding]) -> String {
     let mut text = String::new();
-    for Finding { check, status, message, fix } in findings {
+    for DoctorFinding { check, status, message, fix } in findings {
         let status = match status {
-            Verdict::Skipped => "skipped",
-            Verdict::Ok => "ok",
-            Verdict::Warning => "warning",
-            Verdict::Failed => "FAILED",
+            DoctorVerdict::Skipped => "skipped",
+            DoctorVerdict::Ok => "ok",
+            DoctorVerdict::Warning => "warning",
+            DoctorVerdict::Failed => "FAILED",
         };
         text += &format!("{status:9}{:14}{message}\n", check.name());
         if let Some(fix) = fix {
             text += &format!("{:23}fix: {fix}\n", "");
         }
     }
-    let count = |status: Verdict| findings.iter().filter(|finding| finding.status == status).count() as u64;
-    let summary = match (count(Verdict::Failed), count(Verdict::Warning)) {
+    let count = |status: DoctorVerdict| findings.iter().filter(|finding| finding.status == status).count() as u64;
+    let summary = match (count(DoctorVerdict::Failed), count(DoctorVerdict::Warning)) {
         (0, 0) => "No problems found".to_owned(),
         (failed, warned) => {
             format!("Found {} and {}", counted(failed, "failure", "failures"), counted(warned, "warning", "warnings"))

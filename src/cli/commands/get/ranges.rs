@@ -1,11 +1,12 @@
 //! Downloads a large file as several ranges at once, each written to its place in the partial file.
 //!
-//! The partial file has holes, and nothing else records the progress. Two rules let a later run find it, even after a kill:
-//! a segment starts only when the one [`STREAMS`] before it and all earlier ones are complete, and each segment is written from
-//! its start to its end. So only the last segments can lack bytes, and each is valid up to its last byte that is not zero.
+//! The partial file has holes, and nothing else records the progress. Two rules let a later run find it, even after a
+//! kill: a segment starts only when the one [`STREAMS`] before it and all earlier ones are complete, and each segment
+//! is written from its start to its end. So only the last segments can lack bytes, and each is valid up to its last
+//! byte that is not zero.
 //!
-//! A node keeps a deleted or replaced file only for requests that are already open. So a paused request for the whole rest of the
-//! file is held in reserve, and completes the download if a later segment is refused.
+//! A node keeps a deleted or replaced file only for requests that are already open. So a paused request for the whole
+//! rest of the file is held in reserve, and completes the download if a later segment is refused.
 
 use std::fs::File;
 use std::io;
@@ -20,10 +21,11 @@ use futures_util::stream::{self, StreamExt};
 use tokio::io::AsyncWrite;
 use tokio::sync::{Notify, watch};
 
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::hashing::Sha256Hasher;
 use ringmaster_platform::task::{BlockingTask, spawn_blocking};
 
-/// The default size of an extent, so that the streams read from different file servers. Partial files depend on this and on
+/// The default size of an extent, so that the streams read from different file servers. Partial files depend on this
+/// and on
 /// [`STREAMS`]: a change needs a new [`LAYOUT`].
 pub(super) const SEGMENT_BYTES: u64 = 64 << 20;
 const STREAMS: usize = 4;
@@ -72,8 +74,8 @@ fn read(file: &File, range: Range<u64>) -> io::Result<Vec<u8>> {
 
 /// Calls `fetch` for the `missing` ranges, and reports through `complete` up to which offset the file has no holes.
 ///
-/// `fetch` passes its second argument to [`RangeWriter::new`]. `is_gone` recognises the errors after which only an open request
-/// can still read the file.
+/// `fetch` passes its second argument to [`RangeWriter::new`]. `is_gone` recognises the errors after which only an open
+/// request can still read the file.
 pub(super) async fn fetch_all<E, F: Future<Output = Result<(), E>>>(
     missing: Vec<Range<u64>>,
     complete: &watch::Sender<u64>,
@@ -86,12 +88,12 @@ pub(super) async fn fetch_all<E, F: Future<Output = Result<(), E>>>(
     // A reserve request starts at the end of the complete prefix, so its first bytes continue a segment. Returns `None`
     // if it has already read the rest of the file.
     let open_reserve = async || {
-        let (from, begun) = (*complete.borrow(), Arc::new(Notify::new()));
-        let mut reading = Box::pin(fetch(from..size, Some(begun.clone())));
+        let (from, started) = (*complete.borrow(), Arc::new(Notify::new()));
+        let mut reading = Box::pin(fetch(from..size, Some(started.clone())));
         tokio::select! {
             biased;
             read = &mut reading => read.map(|()| None),
-            () = begun.notified() => Ok(Some(reading)),
+            () = started.notified() => Ok(Some(reading)),
         }
     };
     let mut reserve = open_reserve().await?;
@@ -136,49 +138,50 @@ async fn fetch_segments<E, F: Future<Output = Result<(), E>>>(
 
 /// The SHA-256 of the file's `size` bytes. It follows the download, and so reads from the page cache.
 pub(super) async fn digest(file: &Arc<File>, size: u64, mut complete: watch::Receiver<u64>) -> io::Result<String> {
-    let (mut hasher, mut at) = (Hasher::new(), 0);
-    while at < size {
-        let (file, end) = (file.clone(), size.min(at + HASH_JOB_BYTES));
+    let (mut hasher, mut offset) = (Sha256Hasher::new(), 0);
+    while offset < size {
+        let (file, end) = (file.clone(), size.min(offset + HASH_JOB_BYTES));
         complete.wait_for(|complete| *complete >= end).await.map_err(io::Error::other)?;
         let hashing = spawn_blocking(move || {
-            for from in (at..end).step_by(CHUNK_BYTES as usize) {
+            for from in (offset..end).step_by(CHUNK_BYTES as usize) {
                 hasher.update(read(&file, from..end.min(from + CHUNK_BYTES))?);
             }
             Ok::<_, io::Error>(hasher)
         });
-        (hasher, at) = (hashing.await??, end);
+        (hasher, offset) = (hashing.await??, end);
     }
     Ok(hasher.finish().to_string())
 }
 
-/// Writes one range of a file in order. Bytes beyond it fail with [`io::ErrorKind::Unsupported`]: the server ignores ranges.
+/// Writes one range of a file in order. Bytes beyond it fail with [`io::ErrorKind::Unsupported`]: the server ignores
+/// ranges.
 pub(super) struct RangeWriter {
     file: Arc<File>,
-    left: Range<u64>,
+    remaining: Range<u64>,
     writing: Option<BlockingTask<io::Result<()>>>,
     /// Notified when the first bytes arrive.
-    begun: Option<Arc<Notify>>,
+    started: Option<Arc<Notify>>,
 }
 
 impl RangeWriter {
-    pub(super) const fn new(file: Arc<File>, range: Range<u64>, begun: Option<Arc<Notify>>) -> Self {
-        Self { file, left: range, writing: None, begun }
+    pub(super) const fn new(file: Arc<File>, range: Range<u64>, started: Option<Arc<Notify>>) -> Self {
+        Self { file, remaining: range, writing: None, started }
     }
 }
 
 impl AsyncWrite for RangeWriter {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.as_mut().poll_flush(context))?;
-        let (file, at, length) = (self.file.clone(), self.left.start, bytes.len());
-        if length as u64 > self.left.end - at {
+        let (file, offset, length) = (self.file.clone(), self.remaining.start, bytes.len());
+        if length as u64 > self.remaining.end - offset {
             return Poll::Ready(Err(io::ErrorKind::Unsupported.into()));
         }
-        if let Some(begun) = self.begun.take() {
-            begun.notify_one();
+        if let Some(started) = self.started.take() {
+            started.notify_one();
         }
         let bytes = bytes.to_vec();
-        self.left.start += length as u64;
-        self.writing = Some(spawn_blocking(move || file.write_all_at(&bytes, at)));
+        self.remaining.start += length as u64;
+        self.writing = Some(spawn_blocking(move || file.write_all_at(&bytes, offset)));
         Poll::Ready(Ok(length))
     }
 

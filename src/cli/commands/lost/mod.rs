@@ -5,36 +5,36 @@ mod write_off;
 
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::Session;
+use crate::session::CliSession;
 use crate::table::{counted, human_size};
-use ringmaster_client::Directory;
-use ringmaster_protocol::lost::{LossState, LostFile};
+use ringmaster_client::DirectoryClient;
+use ringmaster_protocol::lost::{LossState, LostFileInfo};
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum LostCommand {
     /// List every file and old version that has data without a usable copy
     ///
     /// The list covers all users and their trash. With --json, it has one object per line.
     #[command(visible_alias = "ls")]
     List,
-    Refill(refill::Args),
-    WriteOff(write_off::Args),
+    Refill(refill::RefillArgs),
+    WriteOff(write_off::WriteOffArgs),
 }
 
-pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(command: LostCommand, session: &CliSession) -> Result<(), CliError> {
     let directory = session.directory()?;
     match command {
-        Command::List => list(&directory, session).await,
-        Command::Refill(args) => refill::run(args, &directory, session).await,
-        Command::WriteOff(args) => write_off::run(args, &directory, session).await,
+        LostCommand::List => list(&directory, session).await,
+        LostCommand::Refill(args) => refill::run(args, &directory, session).await,
+        LostCommand::WriteOff(args) => write_off::run(args, &directory, session).await,
     }
 }
 
-async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> {
+async fn list(directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
     let (mut cursor, mut count) = (None, 0);
     loop {
         let page = directory.lost_files(cursor).await?;
-        page.files.iter().for_each(|file| session.out.answer(file, describe));
+        page.files.iter().for_each(|file| session.out.result(file, describe));
         count += page.files.len() as u64;
         cursor = page.next_cursor;
         if cursor.is_none() || session.out.is_closed() {
@@ -52,7 +52,7 @@ async fn list(directory: &Directory, session: &Session) -> Result<(), CliError> 
     Ok(())
 }
 
-fn describe(file: &LostFile) -> String {
+fn describe(file: &LostFileInfo) -> String {
     let state = match file.state {
         LossState::Unverified => "unverified",
         LossState::WrittenOff => "written off",

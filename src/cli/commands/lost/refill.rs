@@ -10,17 +10,17 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use crate::commands::backup::blocking;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::progress::Progress;
-use crate::session::Session;
+use crate::progress::ProgressReporter;
+use crate::session::CliSession;
 use crate::table::{counted, human_size};
-use ringmaster_backup::{BlobRanges, Folder, WantedExtent, find_extents};
-use ringmaster_client::{Directory, Source, SourceReader};
+use ringmaster_backup::{BackupFolder, BlobRanges, WantedExtent, find_extents};
+use ringmaster_client::{DirectoryClient, SourceReader, UploadSource};
 use ringmaster_domain::{BlobId, ContentId, ExtentAt};
-use ringmaster_protocol::lost::{ExtentName, LostExtent};
+use ringmaster_protocol::lost::{ExtentName, LostExtentInfo};
 use ringmaster_protocol::parse_sha256;
 
 /// Extents that one pass over the backup's indexes looks for: about 100 MB of memory.
-const SEARCHED_AT_ONCE: usize = 200_000;
+const SEARCH_BATCH_EXTENTS: usize = 200_000;
 /// Maximum number of damaged backup files to list. The rest are only counted.
 const MAX_SHOWN: u64 = 100;
 
@@ -30,7 +30,7 @@ const MAX_SHOWN: u64 = 100;
 /// searched. Names, versions and locks do not change. The command fails if lost data remains; run it again with another
 /// backup. An interrupted run can be repeated.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct RefillArgs {
     /// Backup directory
     dir: PathBuf,
     /// Number of extents to upload in parallel
@@ -39,7 +39,7 @@ pub(crate) struct Args {
 }
 
 #[derive(Default, Serialize)]
-struct Report {
+struct RefillReport {
     /// Number of refilled extents.
     refilled: u64,
     refilled_bytes: u64,
@@ -49,24 +49,24 @@ struct Report {
     damaged: u64,
 }
 
-pub(super) async fn run(args: Args, directory: &Directory, session: &Session) -> Result<(), CliError> {
-    let (folder, dir) = (Arc::new(Folder::open(&args.dir)?), args.dir.display());
+pub(super) async fn run(args: RefillArgs, directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
+    let (folder, dir) = (Arc::new(BackupFolder::open(&args.dir)?), args.dir.display());
     // A damaged label does not matter, because all bytes are verified.
     if folder.is_index_only().unwrap_or(false) {
         return Err(CliError::refused(format!("{dir} holds index-only backups, without file data"))
             .hint("nothing was changed: refill from a full backup"));
     }
-    let progress = Progress::new(&session.out);
-    let report = progress.beside(refill(directory, &folder, args.parallel as usize, &progress)).await?;
+    let progress = ProgressReporter::new(&session.out);
+    let report = progress.report_during(refill(directory, &folder, args.parallel as usize, &progress)).await?;
     let amount = |count, bytes| format!("{} ({})", counted(count, "extent", "extents"), human_size(bytes));
-    session.out.done(&report, |report| match (report.refilled, report.remaining) {
+    session.out.success(&report, |report| match (report.refilled, report.remaining) {
         (0, 0) => "no data is lost\n".to_owned(),
         (count, _) => format!("refilled {}\n", amount(count, report.refilled_bytes)),
     });
     let remaining = amount(report.remaining, report.remaining_bytes);
     let message = match report {
-        Report { remaining: 0, .. } => return Ok(()),
-        Report { refilled_bytes: 0, damaged: 0, .. } => {
+        RefillReport { remaining: 0, .. } => return Ok(()),
+        RefillReport { refilled_bytes: 0, damaged: 0, .. } => {
             format!("{dir} has none of the lost data, {remaining}: it is a backup of other files, or is too old")
         }
         _ => format!("{dir} has no intact copy of the remaining {remaining}"),
@@ -77,17 +77,17 @@ pub(super) async fn run(args: Args, directory: &Directory, session: &Session) ->
 }
 
 async fn refill(
-    directory: &Directory,
-    folder: &Arc<Folder>,
+    directory: &DirectoryClient,
+    folder: &Arc<BackupFolder>,
     parallel: usize,
-    progress: &Progress,
-) -> Result<Report, CliError> {
-    let (mut report, mut cursor) = (Report::default(), None);
+    progress: &ProgressReporter,
+) -> Result<RefillReport, CliError> {
+    let (mut report, mut cursor) = (RefillReport::default(), None);
     loop {
         progress.begin("listing the lost data", 0);
         let wanted = next_batch(directory, &mut cursor).await?;
-        let (seen, folder) = (progress.begin("searching the backup", wanted.len() as u64), folder.clone());
-        let (matches, wanted) = blocking(move || Ok((find_extents(&folder, &wanted, &seen)?, wanted))).await?;
+        let (counters, folder) = (progress.begin("searching the backup", wanted.len() as u64), folder.clone());
+        let (matches, wanted) = blocking(move || Ok((find_extents(&folder, &wanted, &counters)?, wanted))).await?;
         for damage in matches.damage {
             report.damaged += 1;
             if report.damaged <= MAX_SHOWN {
@@ -103,14 +103,14 @@ async fn refill(
                 report.remaining_bytes += extent.size;
             }
         }
-        let seen = progress.begin("refilling", found.len() as u64);
+        let counters = progress.begin("refilling", found.len() as u64);
         let mut sending =
             stream::iter(found).map(|(extent, ranges)| send(directory, extent, ranges)).buffer_unordered(parallel);
         while let Some(size) = sending.try_next().await? {
             report.refilled += 1;
             report.refilled_bytes += size;
-            seen.files.fetch_add(1, Ordering::Relaxed);
-            seen.bytes.fetch_add(size, Ordering::Relaxed);
+            counters.files.fetch_add(1, Ordering::Relaxed);
+            counters.bytes.fetch_add(size, Ordering::Relaxed);
         }
         if cursor.is_none() {
             return Ok(report);
@@ -119,7 +119,7 @@ async fn refill(
 }
 
 /// Advances `cursor`, which is `None` after the last batch.
-async fn next_batch(directory: &Directory, cursor: &mut Option<String>) -> Result<Vec<WantedExtent>, CliError> {
+async fn next_batch(directory: &DirectoryClient, cursor: &mut Option<String>) -> Result<Vec<WantedExtent>, CliError> {
     let mut wanted = Vec::new();
     loop {
         let page = directory.lost_extents(cursor.take()).await?;
@@ -127,13 +127,13 @@ async fn next_batch(directory: &Directory, cursor: &mut Option<String>) -> Resul
             wanted.push(parse(extent).ok_or_else(|| CliError::refused("the cluster listed a malformed extent"))?);
         }
         *cursor = page.next_cursor;
-        if cursor.is_none() || wanted.len() >= SEARCHED_AT_ONCE {
+        if cursor.is_none() || wanted.len() >= SEARCH_BATCH_EXTENTS {
             return Ok(wanted);
         }
     }
 }
 
-fn parse(extent: &LostExtent) -> Option<WantedExtent> {
+fn parse(extent: &LostExtentInfo) -> Option<WantedExtent> {
     Some(WantedExtent {
         at: ExtentAt { content_id: ContentId::parse(&extent.content_id)?, offset: extent.offset },
         blob_id: BlobId::parse(&extent.blob_id)?,
@@ -144,9 +144,10 @@ fn parse(extent: &LostExtent) -> Option<WantedExtent> {
 }
 
 /// Returns the extent's size.
-async fn send(directory: &Directory, extent: WantedExtent, ranges: BlobRanges) -> Result<u64, CliError> {
+async fn send(directory: &DirectoryClient, extent: WantedExtent, ranges: BlobRanges) -> Result<u64, CliError> {
     let name = ExtentName { content_id: extent.at.content_id.to_string(), offset: extent.at.offset };
-    let source = Source::reader(format!("blob {}", extent.blob_id), extent.size, move || open(ranges.clone()).boxed());
+    let source =
+        UploadSource::reader(format!("blob {}", extent.blob_id), extent.size, move || open(ranges.clone()).boxed());
     let failed = |error| CliError::from(error).hint("run the same command again to resume the refill");
     directory.refill(&name, source).await.map_err(failed)?;
     Ok(extent.size)

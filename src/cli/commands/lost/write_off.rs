@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use crate::commands::trash::confirm;
 use crate::error::CliError;
-use crate::session::Session;
+use crate::session::CliSession;
 use crate::table::{counted, human_size};
-use ringmaster_client::Directory;
+use ringmaster_client::DirectoryClient;
 use ringmaster_protocol::lost::{ExtentName, MAX_WRITTEN_OFF};
 
 /// Maximum extents per run, about 400 MB. They are held in memory so that only the confirmed ones are written off.
@@ -18,7 +18,7 @@ const MAX_SELECTED: usize = 5_000_000;
 /// makes them readable again. The command is refused while a file server with a copy may only be restarting. It is
 /// recorded in the audit log.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct WriteOffArgs {
     /// Write off only data with a recorded copy on one of these file servers; by default all lost data
     #[arg(value_name = "SERVER")]
     servers: Vec<u64>,
@@ -28,7 +28,7 @@ pub(crate) struct Args {
 }
 
 #[derive(Default)]
-struct Selection {
+struct WriteOffSelection {
     extents: Vec<ExtentName>,
     bytes: u64,
     servers: BTreeSet<u64>,
@@ -36,13 +36,13 @@ struct Selection {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct WriteOffReport {
     extents: u64,
     server_ids: BTreeSet<u64>,
 }
 
-pub(super) async fn run(args: Args, directory: &Directory, session: &Session) -> Result<(), CliError> {
-    let Selection { extents, bytes, servers, has_more } = select(&args.servers, directory).await?;
+pub(super) async fn run(args: WriteOffArgs, directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
+    let WriteOffSelection { extents, bytes, servers, has_more } = select(&args.servers, directory).await?;
     if !extents.is_empty() && !args.yes {
         let ids: Vec<String> = servers.iter().map(u64::to_string).collect();
         confirm(format!(
@@ -53,13 +53,13 @@ pub(super) async fn run(args: Args, directory: &Directory, session: &Session) ->
         ))
         .await?;
     }
-    let mut report = Report { extents: 0, server_ids: servers };
+    let mut report = WriteOffReport { extents: 0, server_ids: servers };
     for batch in extents.chunks(MAX_WRITTEN_OFF) {
         let done = report.extents;
         let failed = |error| CliError::from(error).hint(format!("{done} extents were written off before this error"));
         report.extents += directory.write_off(batch.to_vec()).await.map_err(failed)?.extents;
     }
-    session.out.done(&report, |report| match report.extents {
+    session.out.success(&report, |report| match report.extents {
         0 => "nothing to write off\n".to_owned(),
         count => format!(
             "wrote off {}\nRemove a dead file server with `ringmaster ring remove ID`. Keep its disk and your backups: \
@@ -74,12 +74,12 @@ pub(super) async fn run(args: Args, directory: &Directory, session: &Session) ->
 }
 
 /// Selects the extents to write off. Fails before anything changes if any of them would be refused.
-async fn select(servers: &[u64], directory: &Directory) -> Result<Selection, CliError> {
+async fn select(servers: &[u64], directory: &DirectoryClient) -> Result<WriteOffSelection, CliError> {
     let known = directory.ring().await?.servers;
     if let Some(id) = servers.iter().find(|id| known.iter().all(|server| server.server_id != **id)) {
         return Err(CliError::refused(format!("there is no file server {id}")).hint("see `ringmaster ring status`"));
     }
-    let (mut selection, mut cursor) = (Selection::default(), None);
+    let (mut selection, mut cursor) = (WriteOffSelection::default(), None);
     loop {
         let page = directory.lost_extents(cursor).await?;
         for extent in page.extents.into_iter().filter(|extent| extent.needs_write_off) {
@@ -95,7 +95,7 @@ async fn select(servers: &[u64], directory: &Directory) -> Result<Selection, Cli
         }
         cursor = page.next_cursor;
         if cursor.is_none() || selection.extents.len() >= MAX_SELECTED {
-            return Ok(Selection { has_more: cursor.is_some(), ..selection });
+            return Ok(WriteOffSelection { has_more: cursor.is_some(), ..selection });
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `--background`: runs this program again in a session of its own, because a process with threads cannot fork.
 //!
-//! The child reports the outcome of mounting as one line on its standard output. It inherits none of the standard streams,
-//! so a caller that reads them to their end does not wait for the unmount.
+//! The child reports the outcome of mounting as one line on its standard output. It inherits none of the standard
+//! streams, so a caller that reads them to their end does not wait for the unmount.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -17,12 +17,12 @@ use crate::error::CliError;
 const CHILD_NAME: &str = "ringmaster (background)";
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Outcome {
+pub(super) enum BackgroundMountOutcome {
     Mounted { pid: u32 },
     Failed { exit_code: u8, message: String },
 }
 
-impl Outcome {
+impl BackgroundMountOutcome {
     pub(super) fn failed(error: &CliError, json: bool) -> Self {
         let message = if json { serde_json::json!(error).to_string() } else { error.to_string() };
         Self::Failed { exit_code: error.exit.code(), message }
@@ -39,7 +39,7 @@ pub(super) fn is_child() -> bool {
 }
 
 /// Starts the child and blocks until it reports.
-pub(super) fn start(log: File) -> io::Result<Outcome> {
+pub(super) fn start(log: File) -> io::Result<BackgroundMountOutcome> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg0(CHILD_NAME).args(fstab::arguments().into_iter().skip(1)).env_remove("NOTIFY_SOCKET");
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log).spawn()?;

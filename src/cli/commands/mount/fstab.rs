@@ -17,7 +17,7 @@ const NO_EFFECT: &str = "defaults auto noauto user nouser users owner group nofa
                          nodiratime relatime default_permissions";
 
 #[derive(Clone, Debug)]
-pub(super) enum MountOption {
+pub(super) enum FstabOption {
     ReadOnly(bool),
     Suid(bool),
     Dev(bool),
@@ -35,7 +35,7 @@ pub(super) enum MountOption {
     NoEffect,
 }
 
-impl FromStr for MountOption {
+impl FromStr for FstabOption {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {

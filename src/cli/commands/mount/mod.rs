@@ -9,9 +9,9 @@ pub(super) mod process;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::remote::Remote;
-use crate::session::{Global, parse_duration};
-use fstab::MountOption;
+use crate::remote::RemoteArg;
+use crate::session::{GlobalArgs, parse_duration};
+use fstab::FstabOption;
 
 /// Mount a directory as a local file system (Linux, FUSE)
 ///
@@ -23,10 +23,10 @@ use fstab::MountOption;
 /// ann:/photos /mnt/photos ringmaster _netdev,url=https://HOST:7400,key_file=/etc/photos.key 0 0
 #[derive(Debug, clap::Args)]
 #[allow(rustdoc::bare_urls, reason = "this is help text")]
-pub(crate) struct Args {
+pub(crate) struct MountArgs {
     /// Directory in the cluster
     #[arg(value_name = "REMOTE_DIR")]
-    remote: Remote,
+    remote: RemoteArg,
     /// Existing local directory
     #[arg(value_name = "MOUNTPOINT")]
     mount_point: PathBuf,
@@ -60,7 +60,7 @@ pub(crate) struct Args {
     /// timeout=, key_file=, cache_dir=, cache_size=, outage_timeout=, log_file=. The defaults are rw, exec, nosuid and
     /// nodev. Options for mount(8) and systemd, such as _netdev and nofail, are accepted.
     #[arg(short, long, value_delimiter = ',')]
-    options: Vec<MountOption>,
+    options: Vec<FstabOption>,
     #[arg(skip)]
     suid: bool,
     #[arg(skip)]
@@ -72,27 +72,27 @@ pub(crate) struct Args {
     fake: bool,
 }
 
-impl Args {
+impl MountArgs {
     /// Moves `-o` into the flags. The last value of an option counts, but `rw` does not undo `--read-only`.
-    pub(crate) fn apply_options(&mut self, global: &mut Global) {
+    pub(crate) fn apply_options(&mut self, global: &mut GlobalArgs) {
         let (mut urls, read_only) = (Vec::new(), self.read_only);
         for option in std::mem::take(&mut self.options) {
             match option {
-                MountOption::ReadOnly(on) => self.read_only = on || read_only,
-                MountOption::Suid(on) => self.suid = on,
-                MountOption::Dev(on) => self.dev = on,
-                MountOption::Exec(on) => self.noexec = !on,
-                MountOption::AllowOther => self.allow_other = true,
-                MountOption::Url(url) => urls.push(url),
-                MountOption::CaFile(file) => global.ca_file = Some(file),
-                MountOption::Profile(name) => global.profile = Some(name),
-                MountOption::Timeout(timeout) => (global.timeout, global.timeout_named) = (timeout, true),
-                MountOption::KeyFile(file) => self.key_file = Some(file),
-                MountOption::CacheDir(folder) => self.cache_dir = Some(folder),
-                MountOption::CacheSize(bytes) => self.cache_size = bytes,
-                MountOption::OutageTimeout(timeout) => self.outage_timeout = timeout,
-                MountOption::LogFile(file) => self.log_file = Some(file),
-                MountOption::NoEffect => {}
+                FstabOption::ReadOnly(on) => self.read_only = on || read_only,
+                FstabOption::Suid(on) => self.suid = on,
+                FstabOption::Dev(on) => self.dev = on,
+                FstabOption::Exec(on) => self.noexec = !on,
+                FstabOption::AllowOther => self.allow_other = true,
+                FstabOption::Url(url) => urls.push(url),
+                FstabOption::CaFile(file) => global.ca_file = Some(file),
+                FstabOption::Profile(name) => global.profile = Some(name),
+                FstabOption::Timeout(timeout) => (global.timeout, global.timeout_named) = (timeout, true),
+                FstabOption::KeyFile(file) => self.key_file = Some(file),
+                FstabOption::CacheDir(folder) => self.cache_dir = Some(folder),
+                FstabOption::CacheSize(bytes) => self.cache_size = bytes,
+                FstabOption::OutageTimeout(timeout) => self.outage_timeout = timeout,
+                FstabOption::LogFile(file) => self.log_file = Some(file),
+                FstabOption::NoEffect => {}
             }
         }
         if !urls.is_empty() {

@@ -8,19 +8,19 @@ use tokio::sync::Notify;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
-use super::Args;
-use super::background::{self, Outcome};
+use super::MountArgs;
+use super::background::{self, BackgroundMountOutcome};
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::Session;
-use crate::{Signals, systemd};
-use ringmaster_client::Directory;
-use ringmaster_mount::{Mounted, Options};
+use crate::session::CliSession;
+use crate::{TerminationSignals, systemd};
+use ringmaster_client::DirectoryClient;
+use ringmaster_mount::{MountOptions, MountedFileSystem};
 use ringmaster_platform::local;
-use ringmaster_protocol::api::Kind;
+use ringmaster_protocol::api::EntryKindName;
 use ringmaster_protocol::problem::Code;
 
-pub(in crate::commands) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(in crate::commands) async fn run(args: MountArgs, session: &CliSession) -> Result<(), CliError> {
     if args.fake {
         return client(&args, session).map(drop);
     }
@@ -32,14 +32,14 @@ pub(in crate::commands) async fn run(args: Args, session: &Session) -> Result<()
         // `setsid` fails only for a process group leader, which the child is not.
         let _ = rustix::process::setsid();
     }
-    let mut signals = Signals::hear();
+    let mut signals = TerminationSignals::install();
     let mounted = tokio::select! {
         mounted = mount(&args, session) => mounted,
         exit = signals.next() => Err(CliError::new(exit, "interrupted while mounting")),
     };
     let outcome = match &mounted {
-        Ok(_) => Outcome::Mounted { pid: std::process::id() },
-        Err(error) => Outcome::failed(error, session.out.json),
+        Ok(_) => BackgroundMountOutcome::Mounted { pid: std::process::id() },
+        Err(error) => BackgroundMountOutcome::failed(error, session.out.json),
     };
     let stop = Notify::new();
     if is_child && !outcome.report() {
@@ -50,21 +50,21 @@ pub(in crate::commands) async fn run(args: Args, session: &Session) -> Result<()
     if !is_child {
         announce(&args, session, std::process::id());
     }
-    systemd::tell("READY=1");
+    systemd::notify("READY=1");
     let second_signal = async {
         signals.next().await;
-        systemd::tell("STOPPING=1");
+        systemd::notify("STOPPING=1");
         tracing::info!("committing pending writes and unmounting; another signal exits at once");
         stop.notify_one();
         signals.next().await
     };
     tokio::select! {
-        ended = mounted.run(stop.notified()) => Ok(ended?),
+        result = mounted.run(stop.notified()) => Ok(result?),
         exit = second_signal => Err(CliError::new(exit, "interrupted: writes to open files may not be committed")),
     }
 }
 
-fn start_in_background(args: &Args, session: &Session) -> Result<(), CliError> {
+fn start_in_background(args: &MountArgs, session: &CliSession) -> Result<(), CliError> {
     let log = match &args.log_file {
         Some(file) => file.clone(),
         None => make_cache_dir(args)?.join("mount.log"),
@@ -73,8 +73,8 @@ fn start_in_background(args: &Args, session: &Session) -> Result<(), CliError> {
         CliError::local("cannot start the background process", &error).hint(format!("see {}", log.display()))
     })?;
     match outcome {
-        Outcome::Mounted { pid } => announce(args, session, pid),
-        Outcome::Failed { exit_code, message } => {
+        BackgroundMountOutcome::Mounted { pid } => announce(args, session, pid),
+        BackgroundMountOutcome::Failed { exit_code, message } => {
             Output::note(message);
             session.set_exit_code(exit_code);
         }
@@ -82,13 +82,13 @@ fn start_in_background(args: &Args, session: &Session) -> Result<(), CliError> {
     Ok(())
 }
 
-fn announce(args: &Args, session: &Session, pid: u32) {
+fn announce(args: &MountArgs, session: &CliSession, pid: u32) {
     let (remote, at) = (args.remote.to_string(), args.mount_point.to_string_lossy());
     let mounted = serde_json::json!({ "remote": remote, "mount_point": at, "pid": pid });
-    session.out.done(&mounted, |_| format!("mounted {remote} on {at}\n"));
+    session.out.success(&mounted, |_| format!("mounted {remote} on {at}\n"));
 }
 
-async fn mount(args: &Args, session: &Session) -> Result<Mounted, CliError> {
+async fn mount(args: &MountArgs, session: &CliSession) -> Result<MountedFileSystem, CliError> {
     start_logging(args, session)?;
     let (directory, remote) = (client(args, session)?, args.remote.name());
     let root = directory.stat(&remote).await.map_err(|error| match CliError::from(error).about(&args.remote) {
@@ -97,21 +97,32 @@ async fn mount(args: &Args, session: &Session) -> Result<Mounted, CliError> {
         }
         error => error,
     })?;
-    if root.kind != Kind::Directory {
+    if root.kind != EntryKindName::Directory {
         return Err(CliError::refused(format!("{} is a file", args.remote)).hint("mount its directory"));
     }
     session.save_members().await;
-    let Args { read_only, allow_other, suid, dev, noexec, cache_size: cache_bytes, outage_timeout: timeout, .. } =
-        *args;
+    let MountArgs {
+        read_only, allow_other, suid, dev, noexec, cache_size: cache_bytes, outage_timeout: timeout, ..
+    } = *args;
     let (mount_point, cache_dir) = (absolute(&args.mount_point)?, make_cache_dir(args)?);
     // A working directory keeps its file system busy.
     std::env::set_current_dir("/").map_err(|error| CliError::local("cannot change to the directory /", &error))?;
-    let options =
-        Options { remote, mount_point, cache_dir, cache_bytes, read_only, allow_other, suid, dev, noexec, timeout };
+    let options = MountOptions {
+        remote,
+        mount_point,
+        cache_dir,
+        cache_bytes,
+        read_only,
+        allow_other,
+        suid,
+        dev,
+        noexec,
+        timeout,
+    };
     Ok(ringmaster_mount::mount(directory, options).await?)
 }
 
-fn client(args: &Args, session: &Session) -> Result<Directory, CliError> {
+fn client(args: &MountArgs, session: &CliSession) -> Result<DirectoryClient, CliError> {
     let Some(file) = &args.key_file else { return session.directory() };
     // A key does not identify its cluster, so it is never sent to a default URL.
     if !session.has_urls() {
@@ -135,10 +146,10 @@ fn parse_key(text: &str) -> Option<(&str, &str)> {
     }
 }
 
-fn make_cache_dir(args: &Args) -> Result<PathBuf, CliError> {
+fn make_cache_dir(args: &MountArgs) -> Result<PathBuf, CliError> {
     let default = || {
-        let named = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-        Some(named.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("ringmaster"))
+        let from_env = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+        Some(from_env.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("ringmaster"))
     };
     let hint = "choose a cache folder with --cache-dir";
     let folder = args.cache_dir.clone().or_else(default);
@@ -161,10 +172,10 @@ fn open_log(path: &Path) -> Result<File, CliError> {
     opened.map_err(|error| CliError::local(format_args!("cannot write the log {}", path.display()), &error))
 }
 
-fn start_logging(args: &Args, session: &Session) -> Result<(), CliError> {
+fn start_logging(args: &MountArgs, session: &CliSession) -> Result<(), CliError> {
     let default = if session.out.quiet { "warn" } else { "warn,ringmaster=info" };
-    let named = std::env::var("RINGMASTER_LOG").ok().filter(|filter| !filter.is_empty());
-    let filter = EnvFilter::try_new(named.as_deref().unwrap_or(default))
+    let from_env = std::env::var("RINGMASTER_LOG").ok().filter(|filter| !filter.is_empty());
+    let filter = EnvFilter::try_new(from_env.as_deref().unwrap_or(default))
         .map_err(|error| CliError::usage(format!("RINGMASTER_LOG is invalid: {error}")).hint("use info or debug"))?;
     let writer = match &args.log_file {
         Some(file) => BoxMakeWriter::new(open_log(file)?),

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::Args;
+use super::RecoverArgs;
 use crate::commands::backup::blocking;
-use crate::commands::survey::{self, Surveyed};
+use crate::commands::survey::{self, SurveyedFileServer};
 use crate::error::CliError;
-use crate::session::Session;
+use crate::session::CliSession;
 use ringmaster_config::DirectoryConfig;
-use ringmaster_consensus::Member;
-use ringmaster_consensus::recovery::{self, Recovered, Recovery, Standing, Summary};
+use ringmaster_consensus::ClusterMember;
+use ringmaster_consensus::recovery::{self, CompletedRecovery, NodeRecoveryStatus, PreparedRecovery, RecoverySummary};
 use ringmaster_domain::{ClusterId, Generation, WallTime};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::key_ring::KeyRing;
@@ -23,7 +23,7 @@ const SYSTEM_FOLDER: &str = "/etc/ringmaster";
 const MAX_CANDIDATES: usize = 64;
 
 #[derive(Serialize)]
-struct Report {
+struct RecoverReport {
     /// False for a preview.
     recovered: bool,
     data_dir: PathBuf,
@@ -34,70 +34,83 @@ struct Report {
     kept: Option<PathBuf>,
     /// Absent when an interrupted recovery was finished.
     #[serde(flatten)]
-    source: Option<Source>,
+    source: Option<RecoverySourceInfo>,
 }
 
 /// The log position and cluster state that the recovery starts from.
 #[derive(Serialize)]
-struct Source {
+struct RecoverySourceInfo {
     last_log_term: u64,
     last_log_index: u64,
     committed_index: u64,
     dropped_nodes: Vec<u64>,
-    file_servers: Vec<Surveyed>,
+    file_servers: Vec<SurveyedFileServer>,
     warnings: Vec<String>,
     losses: Vec<String>,
 }
 
-pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
+pub(super) async fn run(args: RecoverArgs, session: &CliSession) -> Result<(), CliError> {
     let (dir, config) = locate(&args)?;
-    let standing = standing(&dir)?;
-    let mut report = Report {
+    let status = read_status(&dir)?;
+    let mut report = RecoverReport {
         recovered: false,
         data_dir: dir.clone(),
-        node_id: standing.node_id.0,
-        cluster_id: standing.cluster_id,
-        generation: standing.generation,
+        node_id: status.node_id.0,
+        cluster_id: status.cluster_id,
+        generation: status.generation,
         kept: None,
         source: None,
     };
-    let recovered = if standing.unfinished {
+    let recovered = if status.unfinished {
         if !args.yes {
             return Err(CliError::refused(format!("a recovery of {} was interrupted", dir.display()))
                 .hint("run this command with --yes to finish it"));
         }
         Some(blocking(move || recovery::finish(&dir)).await?)
     } else {
-        let (source, recovered) = recover(&args, session, &standing, (dir, config)).await?;
+        let (source, recovered) = recover(&args, session, &status, (dir, config)).await?;
         report.source = Some(source);
         recovered
     };
     if let Some(recovered) = recovered {
-        (report.recovered, report.generation, report.kept) = (true, recovered.generation, recovered.kept);
+        (report.recovered, report.generation, report.kept) = (true, recovered.generation, recovered.replaced_dir);
     }
-    session.out.answer(&report, describe);
+    session.out.result(&report, describe);
     Ok(())
 }
 
 /// A node's configuration and its path.
-type Config = (PathBuf, DirectoryConfig);
+type LocatedNodeConfig = (PathBuf, DirectoryConfig);
 
 async fn recover(
-    args: &Args,
-    session: &Session,
-    standing: &Standing,
-    (dir, config): (PathBuf, Option<Config>),
-) -> Result<(Source, Option<Recovered>), CliError> {
+    args: &RecoverArgs,
+    session: &CliSession,
+    status: &NodeRecoveryStatus,
+    (dir, config): (PathBuf, Option<LocatedNodeConfig>),
+) -> Result<(RecoverySourceInfo, Option<CompletedRecovery>), CliError> {
     let (without_log, salvage, now) = (args.without_log, args.salvage, || WallTime(SharedClock::system().wall_ms()));
     let path = dir.clone();
     let recovery = blocking(move || {
-        if salvage { Recovery::salvage(&path, without_log, now()) } else { Recovery::of_node(&path, without_log) }
+        if salvage {
+            PreparedRecovery::salvage(&path, without_log, now())
+        } else {
+            PreparedRecovery::from_node(&path, without_log)
+        }
     })
     .await?;
-    let Summary { last_entry, committed_index, members, servers, counter, is_freshly_recovered, mut warnings, .. } =
-        recovery.summary().clone();
-    let cluster_id = standing.cluster_id.ok_or_else(|| CliError::refused("the node has just changed: try again"))?;
-    let (own, others): (Vec<Member>, Vec<Member>) = members.into_iter().partition(|it| it.id == standing.node_id);
+    let RecoverySummary {
+        last_entry,
+        committed_index,
+        members,
+        servers,
+        counter,
+        is_freshly_recovered,
+        mut warnings,
+        ..
+    } = recovery.summary().clone();
+    let cluster_id = status.cluster_id.ok_or_else(|| CliError::refused("the node has just changed: try again"))?;
+    let (own, others): (Vec<ClusterMember>, Vec<ClusterMember>) =
+        members.into_iter().partition(|it| it.id == status.node_id);
     let file_servers = match &config {
         Some((path, config)) => {
             let ring = KeyRing::read(&config.cluster.secret_file)?;
@@ -107,23 +120,24 @@ async fn recover(
             survey::ensure_no_leader(session, &ring, cluster_id, &surveyed, peers).await?;
             surveyed
         }
-        None => servers.iter().map(Surveyed::unasked).collect(),
+        None => servers.iter().map(SurveyedFileServer::not_contacted).collect(),
     };
     let ours = file_servers.iter().filter(|server| server.cluster_id == Some(cluster_id));
-    let met = ours.filter_map(|server| server.generation).chain(standing.superseded_by);
-    let own_generation = standing.generation;
-    let taken = met.filter(|met| *met != own_generation && met.counter() >= own_generation.counter());
-    let taken = taken.max_by_key(|met| met.counter());
-    if taken.is_none() && is_freshly_recovered && others.is_empty() && warnings.is_empty() {
+    let observed = ours.filter_map(|server| server.generation).chain(status.superseded_by);
+    let own_generation = status.generation;
+    let competing =
+        observed.filter(|observed| *observed != own_generation && observed.counter() >= own_generation.counter());
+    let competing = competing.max_by_key(|observed| observed.counter());
+    if competing.is_none() && is_freshly_recovered && others.is_empty() && warnings.is_empty() {
         return Err(CliError::refused(format!(
             "{} was recovered already: node {} is the only member of generation {own_generation}",
             dir.display(),
-            standing.node_id
+            status.node_id
         ))
         .hint("nothing was changed; start the node"));
     }
-    warnings.extend(taken.map(|taken| {
-        format!("another recovery has started generation {taken}; every change that was made in it will be lost")
+    warnings.extend(competing.map(|competing| {
+        format!("another recovery has started generation {competing}; every change that was made in it will be lost")
     }));
     let generation = survey::next_generation(counter, cluster_id, &file_servers)?;
     let own = config.as_ref().map(|(_, config)| survey::member(config)).or(own.into_iter().next());
@@ -131,7 +145,7 @@ async fn recover(
         CliError::usage("the node is not a member, so its addresses are unknown")
             .hint("give its configuration: --config FILE")
     })?;
-    let source = Source {
+    let source = RecoverySourceInfo {
         last_log_term: last_entry.0,
         last_log_index: last_entry.1,
         committed_index,
@@ -147,11 +161,11 @@ async fn recover(
 }
 
 /// The node's data directory, and its configuration if one is given or found.
-fn locate(args: &Args) -> Result<(PathBuf, Option<Config>), CliError> {
+fn locate(args: &RecoverArgs) -> Result<(PathBuf, Option<LocatedNodeConfig>), CliError> {
     let inside = args.dir.join("directory.toml");
     let is_serve_folder = inside.is_file() && !args.dir.join("node.json").exists();
-    let named = args.config.clone().or_else(|| is_serve_folder.then_some(inside));
-    if let Some(path) = named {
+    let config_path = args.config.clone().or_else(|| is_serve_folder.then_some(inside));
+    if let Some(path) = config_path {
         let config = survey::load(&path)?;
         let dir = config.node.data_dir.clone();
         if !is_serve_folder && !is_same_folder(&dir, &args.dir) {
@@ -174,27 +188,27 @@ fn is_same_folder(one: &Path, other: &Path) -> bool {
     one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
-fn standing(dir: &Path) -> Result<Standing, CliError> {
+fn read_status(dir: &Path) -> Result<NodeRecoveryStatus, CliError> {
     let shown = dir.display();
     if dir.join("server.json").exists() {
         return Err(CliError::refused(format!("{shown} is the data directory of a file server, which holds no index"))
             .hint("keep it as it is, and name the data_dir of a directory node or the folder of `ringmaster serve`"));
     }
-    recovery::standing(dir)?.ok_or_else(|| {
+    recovery::read_status(dir)?.ok_or_else(|| {
         CliError::refused(format!("{shown} contains no directory node: it has no node.json"))
             .hint("check the path, and that its disk is mounted")
             .hint("if no node has survived, restore a backup: ringmaster restore BACKUP --index-only --config FILE")
     })
 }
 
-fn describe(report: &Report) -> String {
+fn describe(report: &RecoverReport) -> String {
     let cluster = report.cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let mut text = format!("node {} of cluster {cluster}, in {}\n", report.node_id, report.data_dir.display());
     if let Some(source) = &report.source {
-        let Source { last_log_term, last_log_index, committed_index, .. } = source;
+        let RecoverySourceInfo { last_log_term, last_log_index, committed_index, .. } = source;
         text +=
             &format!("last log entry: term {last_log_term}, index {last_log_index} (committed: {committed_index})\n");
-        text.extend(source.file_servers.iter().map(Surveyed::line));
+        text.extend(source.file_servers.iter().map(SurveyedFileServer::line));
         if !source.dropped_nodes.is_empty() {
             let ids: Vec<String> = source.dropped_nodes.iter().map(u64::to_string).collect();
             text += &format!("nodes that leave the cluster: {}\n", ids.join(", "));

@@ -1,4 +1,5 @@
-//! `restore --index-only`: rebuilds a stopped node from a backup's index, for the file servers that still hold the bytes.
+//! `restore --index-only`: rebuilds a stopped node from a backup's index, for the file servers that still hold the
+//! bytes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,28 +8,28 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::commands::backup::blocking;
-use crate::commands::survey::{self, Surveyed};
+use crate::commands::survey::{self, SurveyedFileServer};
 use crate::error::CliError;
 use crate::lost;
-use crate::progress::Progress;
-use crate::session::Session;
-use ringmaster_backup::{FileFault, Folder, Index, Presence, name_faults};
+use crate::progress::ProgressReporter;
+use crate::session::CliSession;
+use ringmaster_backup::{BackupBlobPresence, BackupFileFault, BackupFolder, BackupIndex, list_faults};
 use ringmaster_client::blobs::http::HttpBlobs;
 use ringmaster_client::blobs::{BlobError, ServerAddress};
 use ringmaster_config::DirectoryConfig;
-use ringmaster_consensus::recovery::{self, Recovery};
+use ringmaster_consensus::recovery::{self, PreparedRecovery};
 use ringmaster_domain::rows::{Server, WrappedKey};
 use ringmaster_domain::{BlobId, ClusterId, Generation, WallTime, query};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api;
 use ringmaster_protocol::blob::MAX_INVENTORY_ITEMS;
-use ringmaster_protocol::generation::Stamp;
+use ringmaster_protocol::generation::GenerationStamp;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::sealed::{unwrap, wrap};
-use ringmaster_trust::Identity;
+use ringmaster_trust::MemberIdentity;
 
 #[derive(Serialize)]
-struct Report {
+struct IndexRestoreReport {
     cluster_id: ClusterId,
     generation: Generation,
     applied_index: u64,
@@ -37,12 +38,12 @@ struct Report {
     restored_before: bool,
     warnings: Vec<String>,
     #[serde(flatten)]
-    comparison: Comparison,
+    comparison: InventoryComparison,
 }
 
 /// The result of comparing the backup's index with the file servers' inventories.
 #[derive(Default, Serialize)]
-struct Comparison {
+struct InventoryComparison {
     /// File servers whose inventory could not be read, and why.
     unreachable: BTreeMap<u64, String>,
     /// File servers whose inventory was read completely.
@@ -50,14 +51,14 @@ struct Comparison {
     /// Number of files and old versions with an extent that is in no inventory.
     missing_files: u64,
     /// The first `MAX_NAMED` missing files.
-    missing: Vec<FileFault>,
+    missing: Vec<BackupFileFault>,
     /// Number of copies that no file in the backup references.
     unnamed_copies: u64,
     unnamed_bytes: u64,
 }
 
 /// The node that receives the index.
-struct Target<'a> {
+struct IndexRestoreTarget<'a> {
     path: &'a Path,
     config: DirectoryConfig,
     ring: KeyRing,
@@ -65,24 +66,24 @@ struct Target<'a> {
 
 /// `backup` is the folder and the path of the index in it; `config` is the path of the node's configuration.
 pub(super) async fn run(
-    (folder, backup): (Folder, PathBuf),
+    (folder, backup): (BackupFolder, PathBuf),
     config: &Path,
     old: Option<KeyRing>,
-    session: &Session,
-    progress: &Progress,
+    session: &CliSession,
+    progress: &ProgressReporter,
 ) -> Result<(), CliError> {
     let (path, config) = (config, survey::load(config)?);
-    let target = Target { path, ring: KeyRing::read(&config.cluster.secret_file)?, config };
+    let target = IndexRestoreTarget { path, ring: KeyRing::read(&config.cluster.secret_file)?, config };
     progress.begin(format!("reading {}", backup.display()), 0);
-    let index = Arc::new(blocking(move || Index::open(&backup)).await?);
+    let index = Arc::new(blocking(move || BackupIndex::open(&backup)).await?);
     folder.belongs(&index.head)?;
     let cluster_id = ClusterId::parse(&index.head.cluster_id)
         .ok_or_else(|| CliError::refused("the index has no valid cluster ID"))?;
     let servers = query::servers(&*index).map_err(anyhow::Error::from)?;
     let dir = target.config.node.data_dir.clone();
-    let standing = recovery::standing(&dir)?;
+    let status = recovery::read_status(&dir)?;
     let mut warnings = Vec::new();
-    let generation = match &standing {
+    let generation = match &status {
         None => {
             progress.begin("restoring the index", 0);
             restore(&target, (&index, cluster_id), &servers, old.as_ref(), session, &mut warnings).await?
@@ -93,29 +94,29 @@ pub(super) async fn run(
             }
             found.generation
         }
-        Some(found) => return Err(occupied(&dir, found.cluster_id, cluster_id)),
+        Some(found) => return Err(occupied_error(&dir, found.cluster_id, cluster_id)),
     };
     progress.begin("comparing the index with the file servers", 0);
-    let report = Report {
+    let report = IndexRestoreReport {
         cluster_id,
         generation,
         applied_index: index.head.applied_index,
-        taken_at: api::time(WallTime(index.head.taken_at_wall_ms)),
-        restored_before: standing.is_some_and(|found| !found.unfinished),
+        taken_at: api::format_time(WallTime(index.head.taken_at_wall_ms)),
+        restored_before: status.is_some_and(|found| !found.unfinished),
         warnings,
-        comparison: compare(&target, Stamp::new(Some(cluster_id), generation), &index, &servers).await?,
+        comparison: compare(&target, GenerationStamp::new(Some(cluster_id), generation), &index, &servers).await?,
     };
-    session.out.answer(&report, describe);
+    session.out.result(&report, describe);
     Ok(())
 }
 
-fn occupied(dir: &Path, found: Option<ClusterId>, wanted: ClusterId) -> CliError {
+fn occupied_error(dir: &Path, found: Option<ClusterId>, expected: ClusterId) -> CliError {
     let shown = ringmaster_platform::shell::quote_path(dir);
     let error = match found {
-        Some(found) if found == wanted => CliError::refused(format!("{shown} still holds an index of this cluster"))
+        Some(found) if found == expected => CliError::refused(format!("{shown} still holds an index of this cluster"))
             .hint(format!("it may be newer than the backup: see `ringmaster cluster recover {shown}`")),
         Some(found) => {
-            CliError::refused(format!("the backup is from another cluster ({wanted}); {shown} holds {found}"))
+            CliError::refused(format!("the backup is from another cluster ({expected}); {shown} holds {found}"))
                 .hint("a node that starts without its index creates a new cluster")
         }
         None => CliError::refused(format!("{shown} belongs to a node that is waiting to join a cluster")),
@@ -123,45 +124,50 @@ fn occupied(dir: &Path, found: Option<ClusterId>, wanted: ClusterId) -> CliError
     error.hint("nothing was changed; to restore the backup here, stop the node and move that folder aside")
 }
 
-fn foreign(evidence: &str) -> CliError {
+fn foreign_backup_error(evidence: &str) -> CliError {
     CliError::refused(format!("the backup is from another cluster: {evidence}"))
         .hint("nothing was changed; give the configuration and the secret of the cluster that was backed up")
 }
 
 async fn restore(
-    target: &Target<'_>,
-    (index, cluster_id): (&Arc<Index>, ClusterId),
+    target: &IndexRestoreTarget<'_>,
+    (index, cluster_id): (&Arc<BackupIndex>, ClusterId),
     servers: &[Server],
     old: Option<&KeyRing>,
-    session: &Session,
+    session: &CliSession,
     warnings: &mut Vec<String>,
 ) -> Result<Generation, CliError> {
-    let Target { path, config, ring } = target;
+    let IndexRestoreTarget { path, config, ring } = target;
     if index.head.cluster_name != config.cluster.name {
-        return Err(foreign(&format!("its name is {:?}, not {:?}", index.head.cluster_name, config.cluster.name)));
+        return Err(foreign_backup_error(&format!(
+            "its name is {:?}, not {:?}",
+            index.head.cluster_name, config.cluster.name
+        )));
     }
     let rewrapped = data_key(index, ring, old)?;
     let surveyed = survey::file_servers(path, ring, servers).await?;
     let local = survey::local_file_servers(path).into_iter().filter_map(|(_, stamp)| stamp.cluster_id);
     let mut owners = surveyed.iter().filter_map(|server| server.cluster_id).chain(local);
     if let Some(other) = owners.find(|owner| *owner != cluster_id) {
-        return Err(foreign(&format!("it is from {cluster_id}, but a file server belongs to {other}")));
+        return Err(foreign_backup_error(&format!("it is from {cluster_id}, but a file server belongs to {other}")));
     }
     if rewrapped.is_some() && !surveyed.iter().any(|server| server.cluster_id.is_some()) {
-        return Err(foreign("it has another secret, and none of its file servers accepts the current one")
-            .hint("if the secret was changed since the backup, start the file servers first"));
+        return Err(foreign_backup_error(
+            "it has another secret, and none of its file servers accepts the current one",
+        )
+        .hint("if the secret was changed since the backup, start the file servers first"));
     }
     let peers = config.cluster.members.iter().map(|member| member.peer.as_str());
     survey::ensure_no_leader(session, ring, cluster_id, &surveyed, peers).await?;
     let (dir, own, rows) = (config.node.data_dir.clone(), survey::member(config), index.clone());
-    let loading = move || Recovery::of_index(&dir, own.id, &*rows, (rows.head.applied_index, rows.sha256));
+    let loading = move || PreparedRecovery::from_index(&dir, own.id, &*rows, (rows.head.applied_index, rows.sha256));
     let mut recovery = blocking(loading).await?;
     if let Some(key) = rewrapped {
         recovery.rewrap_data_key(key);
     }
     warnings.clone_from(&recovery.summary().warnings);
     let unknown = surveyed.iter().filter(|server| server.generation.is_none());
-    warnings.extend(unknown.map(Surveyed::line).map(|line| line.trim_end().to_owned()));
+    warnings.extend(unknown.map(SurveyedFileServer::line).map(|line| line.trim_end().to_owned()));
     let generation = survey::next_generation(recovery.summary().counter, cluster_id, &surveyed)?;
     let (own, now) = (survey::member(config), WallTime(SharedClock::system().wall_ms()));
     Ok(blocking(move || recovery.commit(generation, own, now)).await?.generation)
@@ -169,11 +175,11 @@ async fn restore(
 
 /// Checks that the node's secret decrypts the backup's data key. If only `old` does, returns the key rewrapped with the
 /// node's secret.
-fn data_key(index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Option<WrappedKey>, CliError> {
+fn data_key(index: &BackupIndex, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Option<WrappedKey>, CliError> {
     let wrapped = query::data_key(index).map_err(anyhow::Error::from)?;
     let Some(wrapped) = wrapped.filter(|wrapped| unwrap(ring, wrapped).is_none()) else { return Ok(None) };
     let key = old.and_then(|old| unwrap(old, &wrapped)).ok_or_else(|| {
-        foreign("this node's cluster secret does not decrypt it")
+        foreign_backup_error("this node's cluster secret does not decrypt it")
             .hint("if the secret was changed since the backup, give the earlier one with --old-secret-file")
     })?;
     Ok(Some(wrap(ring.first(), &key, SharedClock::system().random())))
@@ -181,52 +187,52 @@ fn data_key(index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Opti
 
 /// Reads the file servers' inventories as the restored node, which also moves them to its generation.
 async fn compare(
-    target: &Target<'_>,
-    own: Stamp,
-    index: &Arc<Index>,
+    target: &IndexRestoreTarget<'_>,
+    stamp: GenerationStamp,
+    index: &Arc<BackupIndex>,
     servers: &[Server],
-) -> Result<Comparison, CliError> {
-    let credentials = survey::credentials(&target.ring, Identity::Directory(target.config.node.node_id()))?;
-    let blobs = HttpBlobs::new(credentials, None, move || own.cluster_id, SharedClock::system());
-    let blobs = blobs.with_generation(move || own);
-    let (mut found, mut absent) = (Comparison::default(), BTreeMap::new());
-    for range in Presence::ranges(index) {
-        let reading = index.clone();
-        let mut presence = blocking(move || Presence::of(&reading, range)).await?;
+) -> Result<InventoryComparison, CliError> {
+    let credentials = survey::credentials(&target.ring, MemberIdentity::Directory(target.config.node.node_id()))?;
+    let blobs = HttpBlobs::new(credentials, None, move || stamp.cluster_id, SharedClock::system());
+    let blobs = blobs.with_generation(move || stamp);
+    let (mut comparison, mut absent) = (InventoryComparison::default(), BTreeMap::new());
+    for range in BackupBlobPresence::ranges(index) {
+        let shared_index = index.clone();
+        let mut presence = blocking(move || BackupBlobPresence::of(&shared_index, range)).await?;
         for server in servers {
-            if !found.unreachable.contains_key(&server.server_id.0)
-                && let Err(error) = list(&blobs, server, &mut presence, &mut found).await
+            if !comparison.unreachable.contains_key(&server.server_id.0)
+                && let Err(error) = scan_inventory(&blobs, server, &mut presence, &mut comparison).await
             {
-                found.unreachable.insert(server.server_id.0, error.to_string());
+                comparison.unreachable.insert(server.server_id.0, error.to_string());
             }
         }
-        found.compared_servers = servers.len() - found.unreachable.len();
-        if found.compared_servers == 0 {
+        comparison.compared_servers = servers.len() - comparison.unreachable.len();
+        if comparison.compared_servers == 0 {
             // Nothing is known, so nothing is reported as missing.
-            return Ok(found);
+            return Ok(comparison);
         }
         presence.collect_absent("no copy was found", &mut absent);
     }
-    let reading = index.clone();
-    (found.missing, found.missing_files) = blocking(move || name_faults(&reading, &absent)).await?;
-    Ok(found)
+    let shared_index = index.clone();
+    (comparison.missing, comparison.missing_files) = blocking(move || list_faults(&shared_index, &absent)).await?;
+    Ok(comparison)
 }
 
-async fn list(
+async fn scan_inventory(
     blobs: &HttpBlobs,
     server: &Server,
-    presence: &mut Presence,
-    found: &mut Comparison,
+    presence: &mut BackupBlobPresence,
+    comparison: &mut InventoryComparison,
 ) -> Result<(), BlobError> {
-    let at =
+    let address =
         ServerAddress { server_id: server.server_id, epoch: server.epoch, uuid: server.uuid, url: server.url.clone() };
     let (mut after, end) = (presence.range.start().0.checked_sub(1).map(BlobId), *presence.range.end());
     loop {
-        let page = blobs.inventory(&at, after, MAX_INVENTORY_ITEMS).await?;
+        let page = blobs.inventory(&address, after, MAX_INVENTORY_ITEMS).await?;
         for item in page.items.iter().filter(|item| item.blob_id <= end) {
-            if !presence.see(item.blob_id, item.copy.is_some()) {
-                found.unnamed_copies += 1;
-                found.unnamed_bytes = found.unnamed_bytes.saturating_add(item.size);
+            if !presence.record_copy(item.blob_id, item.copy.is_some()) {
+                comparison.unnamed_copies += 1;
+                comparison.unnamed_bytes = comparison.unnamed_bytes.saturating_add(item.size);
             }
         }
         match page.next {
@@ -236,8 +242,8 @@ async fn list(
     }
 }
 
-fn describe(report: &Report) -> String {
-    let Report { cluster_id, generation, applied_index, taken_at, comparison, .. } = report;
+fn describe(report: &IndexRestoreReport) -> String {
+    let IndexRestoreReport { cluster_id, generation, applied_index, taken_at, comparison, .. } = report;
     let verb = if report.restored_before { "Already restored" } else { "Restored" };
     let mut text = format!(
         "{verb}: the index of cluster {cluster_id} as of {taken_at} (log entry {applied_index}), in generation {generation}\n"
@@ -249,7 +255,9 @@ fn describe(report: &Report) -> String {
         text.extend(missing.map(|line| format!("  {line}\n")));
         text += &format!("unreferenced copies: {} ({} bytes)\n", comparison.unnamed_copies, comparison.unnamed_bytes);
     }
-    text.extend(comparison.unreachable.iter().map(|(id, why)| format!("file server {id} was not compared: {why}\n")));
+    text.extend(
+        comparison.unreachable.iter().map(|(id, reason)| format!("file server {id} was not compared: {reason}\n")),
+    );
     if !comparison.unreachable.is_empty() {
         text +=
             "The comparison is incomplete. Run this command again when the node and those file servers are running.\n";

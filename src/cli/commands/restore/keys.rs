@@ -5,44 +5,49 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::error::CliError;
-use ringmaster_backup::Index;
-use ringmaster_domain::rows::ProgramKey;
+use ringmaster_backup::BackupIndex;
+use ringmaster_domain::rows::AccessKeyRow;
 use ringmaster_domain::{AccessKey, Table, query, restored};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::key_ring::KeyRing;
-use ringmaster_protocol::restore::{DataKey, Status};
+use ringmaster_protocol::restore::{RestoreStatusResponse, WrappedKeyInfo};
 use ringmaster_protocol::sealed::{seal, unseal, unwrap};
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_types::record::Record as _;
 
 /// An access key that the new cluster cannot use.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct LeftKey {
+pub(super) struct SkippedAccessKey {
     access_key: String,
     username: String,
     name: String,
 }
 
-impl fmt::Display for LeftKey {
+impl fmt::Display for SkippedAccessKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} ({})", self.access_key, self.username, self.name)
     }
 }
 
 /// The data keys of both clusters.
-pub(super) struct Secrets {
+pub(super) struct RestoreDataKeys {
     new: ClusterSecret,
     /// The original cluster's data key, if an available secret decrypts it.
     old: Option<ClusterSecret>,
 }
 
-impl Secrets {
+impl RestoreDataKeys {
     /// `ring` is the new cluster's secret, and `old` the original cluster's, if given.
     ///
     /// # Errors
     /// When the new cluster reports no data key that `ring` decrypts, or the index cannot be read.
-    pub(super) fn new(status: &Status, index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Self, CliError> {
-        let new = status.data_key.as_ref().and_then(DataKey::read).and_then(|wrapped| unwrap(ring, &wrapped));
+    pub(super) fn new(
+        status: &RestoreStatusResponse,
+        index: &BackupIndex,
+        ring: &KeyRing,
+        old: Option<&KeyRing>,
+    ) -> Result<Self, CliError> {
+        let new = status.data_key.as_ref().and_then(WrappedKeyInfo::read).and_then(|wrapped| unwrap(ring, &wrapped));
         let new = new.ok_or_else(|| {
             CliError::refused("the new cluster has no data key that this secret decrypts").hint("try again in a moment")
         })?;
@@ -52,28 +57,28 @@ impl Secrets {
     }
 
     /// Returns the key's row sealed for the new cluster, or `None` if its secret cannot be decrypted.
-    pub(super) fn for_new(&self, key: AccessKey, row: &ProgramKey) -> Option<Vec<u8>> {
+    pub(super) fn reseal(&self, key: AccessKey, row: &AccessKeyRow) -> Option<Vec<u8>> {
         let secret = unseal(self.old.as_ref()?, key, &row.sealed)?;
         let sealed = seal(&self.new, key, &secret, SharedClock::system().random());
-        Some(ProgramKey { sealed, ..row.clone() }.to_bytes())
+        Some(AccessKeyRow { sealed, ..row.clone() }.to_bytes())
     }
 
     /// Lists the access keys that the new cluster cannot use.
     ///
     /// # Errors
     /// When the index cannot be read.
-    pub(super) fn left_out(&self, index: &Index) -> anyhow::Result<Vec<LeftKey>> {
-        let mut left = Vec::new();
+    pub(super) fn skipped_keys(&self, index: &BackupIndex) -> anyhow::Result<Vec<SkippedAccessKey>> {
+        let mut skipped = Vec::new();
         index.each(Table::AccessKeys, |key, value| {
-            if let restored::Piece::Key(key, row) = restored::piece(Table::AccessKeys, key, value)?
-                && self.for_new(key, &row).is_none()
+            if let restored::BackupRow::Key(key, row) = restored::decode_row(Table::AccessKeys, key, value)?
+                && self.reseal(key, &row).is_none()
             {
                 let user = query::user_by_id(index, row.user)?;
                 let username = user.map_or_else(|| "?".to_owned(), |user| user.username);
-                left.push(LeftKey { access_key: key.to_string(), username, name: row.name });
+                skipped.push(SkippedAccessKey { access_key: key.to_string(), username, name: row.name });
             }
             Ok(())
         })?;
-        Ok(left)
+        Ok(skipped)
     }
 }

@@ -2,30 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::keys::Secrets;
-use ringmaster_backup::{FileFault, Index, MAX_NAMED, damaged_nodes, each_node, unused_contents};
+use super::keys::RestoreDataKeys;
+use ringmaster_backup::{BackupFileFault, BackupIndex, MAX_LISTED_FAULTS, damaged_nodes, each_node, unused_contents};
 use ringmaster_client::restored_row;
-use ringmaster_domain::restored::{Piece, TABLES, piece, without_damaged};
+use ringmaster_domain::restored::{BackupRow, TABLES, decode_row, without_damaged};
 use ringmaster_domain::rows::{Entry, EntryKind, OldVersion};
 use ringmaster_domain::{ContentId, FileId, Table, Version};
-use ringmaster_protocol::restore::Row;
+use ringmaster_protocol::restore::EncodedRow;
 use ringmaster_types::record::Record as _;
 
-const ROWS_AT_ONCE: usize = ringmaster_domain::terms::MAX_RESTORED;
+const MAX_BATCH_ROWS: usize = ringmaster_domain::terms::MAX_RESTORED_ROWS;
 /// A batch is sent once it has this many bytes of base64, far below the limit for a JSON body.
-const BYTES_AT_ONCE: usize = 512 * 1024;
+const MAX_BATCH_BYTES: usize = 512 * 1024;
 
 /// Maximum tree nodes per request. Each node also updates the rows of up to 12 children.
-const NODES_AT_ONCE: usize = 50;
+const MAX_BATCH_NODES: usize = 50;
 
 /// The contents, files and versions that a restore skips.
 #[derive(Default)]
-pub(super) struct LeftOut {
+pub(super) struct RestoreExclusions {
     /// Contents that are damaged, or that no restored version references.
     pub(super) contents: BTreeSet<ContentId>,
     /// Files of which every version is damaged.
     files: BTreeSet<FileId>,
-    /// Files in versioned buckets with a damaged current version and intact older ones, which go behind a delete marker.
+    /// Files in versioned buckets with a damaged current version and intact older ones, which go behind a delete
+    /// marker.
     hidden: BTreeSet<FileId>,
     /// Files outside versioned buckets with a damaged current version, each with its newest intact version, which
     /// becomes current.
@@ -33,56 +34,64 @@ pub(super) struct LeftOut {
     /// Old versions that are damaged.
     versions: BTreeSet<(FileId, Version)>,
     /// The data keys, which determine the access keys that can be restored.
-    secrets: Option<Secrets>,
+    secrets: Option<RestoreDataKeys>,
 }
 
-impl LeftOut {
+impl RestoreExclusions {
     /// # Errors
     /// When the index cannot be read.
-    pub(super) fn by(index: &Index, damaged: BTreeSet<ContentId>, secrets: Secrets) -> anyhow::Result<Self> {
-        let mut left = Self { contents: damaged, secrets: Some(secrets), ..Self::default() };
-        if left.contents.is_empty() {
-            return Ok(Self { contents: unused_contents(index, |_, _| false)?, ..left });
+    pub(super) fn new(
+        index: &BackupIndex,
+        damaged: BTreeSet<ContentId>,
+        secrets: RestoreDataKeys,
+    ) -> anyhow::Result<Self> {
+        let mut skipped = Self { contents: damaged, secrets: Some(secrets), ..Self::default() };
+        if skipped.contents.is_empty() {
+            return Ok(Self { contents: unused_contents(index, |_, _| false)?, ..skipped });
         }
-        let nodes = damaged_nodes(index, |id| left.contents.contains(&id))?;
-        left.contents.extend(nodes.into_keys());
+        let nodes = damaged_nodes(index, |id| skipped.contents.contains(&id))?;
+        skipped.contents.extend(nodes.into_keys());
         let mut versioned = BTreeSet::new();
         index.each_version(|file, version, current| {
-            if current && left.contents.contains(&version.content_id) {
-                left.files.insert(file);
+            if current && skipped.contents.contains(&version.content_id) {
+                skipped.files.insert(file);
                 versioned.extend(version.attributes.as_ref().filter(|it| it.versioned).map(|_| file));
             }
             Ok(())
         })?;
         index.each(Table::Versions, |key, value| {
-            let Piece::Version(file, old) = piece(Table::Versions, key, value)? else { return Ok(()) };
+            let BackupRow::Version(file, old) = decode_row(Table::Versions, key, value)? else { return Ok(()) };
             let is_locked =
                 old.file.attributes.as_ref().is_some_and(|it| it.retain_until.is_some() || it.legal_hold == Some(true));
-            if left.contents.contains(&old.file.content_id) {
-                left.versions.insert((file, old.file.version));
-            } else if (is_locked || !old.expires() || versioned.contains(&file)) && left.files.remove(&file) {
-                left.reverted.remove(&file);
-                left.hidden.insert(file);
-            } else if left.files.contains(&file) && !old.file.marker {
+            if skipped.contents.contains(&old.file.content_id) {
+                skipped.versions.insert((file, old.file.version));
+            } else if (is_locked || !old.expires() || versioned.contains(&file)) && skipped.files.remove(&file) {
+                skipped.reverted.remove(&file);
+                skipped.hidden.insert(file);
+            } else if skipped.files.contains(&file) && !old.file.marker {
                 // Versions are stored newest first.
-                left.reverted.entry(file).or_insert(*old);
+                skipped.reverted.entry(file).or_insert(*old);
             }
             Ok(())
         })?;
-        left.files.retain(|file| !left.reverted.contains_key(file));
+        skipped.files.retain(|file| !skipped.reverted.contains_key(file));
         let mut orphans = unused_contents(index, |file, version| {
-            left.files.contains(&file) || left.contents.contains(&version.content_id)
+            skipped.files.contains(&file) || skipped.contents.contains(&version.content_id)
         })?;
-        left.contents.append(&mut orphans);
-        Ok(left)
+        skipped.contents.append(&mut orphans);
+        Ok(skipped)
     }
 
-    /// Returns the first [`MAX_NAMED`] files that are restored at an older version, and their total number.
-    pub(super) fn reverted_files(&self, index: &Index) -> anyhow::Result<(Vec<FileFault>, u64)> {
-        let named = self.reverted.iter().take(MAX_NAMED).map(|(file, old)| {
-            FileFault::new(index, *file, format!("restored at version {}, its newest intact one", old.file.version))
+    /// Returns the first [`MAX_LISTED_FAULTS`] files that are restored at an older version, and their total number.
+    pub(super) fn reverted_files(&self, index: &BackupIndex) -> anyhow::Result<(Vec<BackupFileFault>, u64)> {
+        let faults = self.reverted.iter().take(MAX_LISTED_FAULTS).map(|(file, old)| {
+            BackupFileFault::new(
+                index,
+                *file,
+                format!("restored at version {}, its newest intact one", old.file.version),
+            )
         });
-        Ok((named.collect::<anyhow::Result<_>>()?, self.reverted.len() as u64))
+        Ok((faults.collect::<anyhow::Result<_>>()?, self.reverted.len() as u64))
     }
 
     /// The row of a file that is restored at an older version. The id floor keeps the skipped numbers from recurring.
@@ -92,16 +101,16 @@ impl LeftOut {
         Some(Entry { kind: EntryKind::File(Box::new(file)), modified_at: old.made_at, ..entry.clone() }.to_bytes())
     }
 
-    fn has(&self, piece: &Piece) -> bool {
+    fn excludes(&self, piece: &BackupRow) -> bool {
         match piece {
-            Piece::Entry(entry) => self.files.contains(&entry.file_id),
-            Piece::Version(file, old) => {
+            BackupRow::Entry(entry) => self.files.contains(&entry.file_id),
+            BackupRow::Version(file, old) => {
                 self.files.contains(file)
                     || self.contents.contains(&old.file.content_id)
                     || self.reverted.get(file).is_some_and(|current| old.file.version >= current.file.version)
             }
-            Piece::Trash((_, _, file), _) | Piece::Property(file, ..) => self.files.contains(file),
-            Piece::Grant(grant) => self.files.contains(&grant.file_id) || self.hidden.contains(&grant.file_id),
+            BackupRow::Trash((_, _, file), _) | BackupRow::Property(file, ..) => self.files.contains(file),
+            BackupRow::Grant(grant) => self.files.contains(&grant.file_id) || self.hidden.contains(&grant.file_id),
             _ => false,
         }
     }
@@ -109,7 +118,7 @@ impl LeftOut {
 
 /// Numbers of rows read from a backup, by kind.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Counts {
+pub(super) struct BackupRowCounts {
     pub(super) entries: u64,
     pub(super) users: u64,
     pub(super) grants: u64,
@@ -123,10 +132,12 @@ pub(super) struct Counts {
 }
 
 /// The number of buckets that have lifecycle rules.
-pub(super) fn lifecycle_buckets(index: &Index) -> anyhow::Result<u64> {
+pub(super) fn lifecycle_buckets(index: &BackupIndex) -> anyhow::Result<u64> {
     let mut count = 0;
     index.each(Table::Buckets, |key, value| {
-        count += u64::from(matches!(piece(Table::Buckets, key, value)?, Piece::Bucket(_, row) if row.has_lifecycle));
+        count += u64::from(
+            matches!(decode_row(Table::Buckets, key, value)?, BackupRow::Bucket(_, row) if row.has_lifecycle),
+        );
         Ok(())
     })?;
     Ok(count)
@@ -137,15 +148,15 @@ pub(super) fn lifecycle_buckets(index: &Index) -> anyhow::Result<u64> {
 /// # Errors
 /// As [`read_rows`].
 pub(super) fn read_nodes(
-    index: &Index,
-    left: &LeftOut,
-    send: &mut dyn FnMut(Vec<Row>) -> anyhow::Result<()>,
+    index: &BackupIndex,
+    skipped: &RestoreExclusions,
+    send: &mut dyn FnMut(Vec<EncodedRow>) -> anyhow::Result<()>,
 ) -> anyhow::Result<u64> {
     let (mut batch, mut count) = (Vec::new(), 0);
-    each_node(index, &left.contents, |key, value| {
+    each_node(index, &skipped.contents, |key, value| {
         count += 1;
         batch.push(restored_row(Table::Contents.name(), key, value));
-        if batch.len() == NODES_AT_ONCE { send(std::mem::take(&mut batch)) } else { Ok(()) }
+        if batch.len() == MAX_BATCH_NODES { send(std::mem::take(&mut batch)) } else { Ok(()) }
     })?;
     if !batch.is_empty() {
         send(batch)?;
@@ -158,48 +169,48 @@ pub(super) fn read_nodes(
 /// # Errors
 /// When the index cannot be read, or `send` fails.
 pub(super) fn read_rows(
-    index: &Index,
-    left: &LeftOut,
-    send: &mut dyn FnMut(Vec<Row>) -> anyhow::Result<()>,
-) -> anyhow::Result<Counts> {
-    let mut counts = Counts::default();
+    index: &BackupIndex,
+    skipped: &RestoreExclusions,
+    send: &mut dyn FnMut(Vec<EncodedRow>) -> anyhow::Result<()>,
+) -> anyhow::Result<BackupRowCounts> {
+    let mut counts = BackupRowCounts::default();
     let (mut batch, mut size) = (Vec::new(), 0);
     for table in TABLES {
         index.each(table, |key, value| {
-            let piece = piece(table, key, value)?;
-            if left.has(&piece) {
+            let piece = decode_row(table, key, value)?;
+            if skipped.excludes(&piece) {
                 return Ok(());
             }
             let mut replaced = None;
             match piece {
-                Piece::Key(key, row) => {
-                    if let Some(secrets) = &left.secrets {
-                        let Some(row) = secrets.for_new(key, &row) else { return Ok(()) };
+                BackupRow::Key(key, row) => {
+                    if let Some(secrets) = &skipped.secrets {
+                        let Some(row) = secrets.reseal(key, &row) else { return Ok(()) };
                         replaced = Some(row);
                     }
                     counts.keys += 1;
                 }
-                Piece::Content(..) | Piece::Left => return Ok(()),
-                Piece::Entry(entry) => {
-                    let is_damaged = |version| left.versions.contains(&(entry.file_id, version));
-                    replaced = left
+                BackupRow::Content(..) | BackupRow::Left => return Ok(()),
+                BackupRow::Entry(entry) => {
+                    let is_damaged = |version| skipped.versions.contains(&(entry.file_id, version));
+                    replaced = skipped
                         .reverted_row(&entry)
-                        .or_else(|| without_damaged(&entry, left.hidden.contains(&entry.file_id), is_damaged));
+                        .or_else(|| without_damaged(&entry, skipped.hidden.contains(&entry.file_id), is_damaged));
                     counts.entries += 1;
                 }
-                Piece::User(_) => counts.users += 1,
-                Piece::Group(..) => counts.groups += 1,
-                Piece::Grant(..) => counts.grants += 1,
-                Piece::Version(..) => counts.versions += 1,
-                Piece::Trash(..) => counts.trash += 1,
-                Piece::Retention(..) => counts.retentions += 1,
-                Piece::Property(..) => counts.properties += 1,
+                BackupRow::User(_) => counts.users += 1,
+                BackupRow::Group(..) => counts.groups += 1,
+                BackupRow::Grant(..) => counts.grants += 1,
+                BackupRow::Version(..) => counts.versions += 1,
+                BackupRow::Trash(..) => counts.trash += 1,
+                BackupRow::Retention(..) => counts.retentions += 1,
+                BackupRow::Property(..) => counts.properties += 1,
                 piece => counts.bucket_rows += u64::from(piece.is_of_buckets()),
             }
             let row = restored_row(table.name(), key, replaced.as_deref().unwrap_or(value));
             size += row.key.len() + row.value.len();
             batch.push(row);
-            if batch.len() == ROWS_AT_ONCE || size >= BYTES_AT_ONCE {
+            if batch.len() == MAX_BATCH_ROWS || size >= MAX_BATCH_BYTES {
                 size = 0;
                 send(std::mem::take(&mut batch))?;
             }

@@ -2,14 +2,14 @@
 
 use url::Url;
 
-use super::super::secret::MEMBERS;
+use super::super::secret::DEFAULT_MEMBERS;
 use crate::error::CliError;
-use crate::session::Session;
+use crate::session::CliSession;
 use ringmaster_protocol::key_ring::KeyRing;
 
 /// The peer URLs to call: those of `--config` or `--members`, or else that of the node which `--url` names.
-pub(super) async fn members(session: &Session, ring: &KeyRing, given: Vec<Url>) -> Result<Vec<Url>, CliError> {
-    let is_default = MEMBERS.split(',').map(|url| url.parse::<Url>().ok()).eq(given.iter().cloned().map(Some));
+pub(super) async fn members(session: &CliSession, ring: &KeyRing, given: Vec<Url>) -> Result<Vec<Url>, CliError> {
+    let is_default = DEFAULT_MEMBERS.split(',').map(|url| url.parse::<Url>().ok()).eq(given.iter().cloned().map(Some));
     if !is_default || !session.names_other_cluster() {
         return Ok(given);
     }

@@ -11,30 +11,30 @@ const LIST_ADDRESSES: &str = "pass --at the address that other machines use for 
 
 /// An address of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Address {
+pub(super) struct ServeAddress {
     pub(super) ip: IpAddr,
     /// The host name that URLs and the certificate use instead of `ip`.
     pub(super) name: Option<String>,
 }
 
-impl Address {
+impl ServeAddress {
     pub(super) const LOOPBACK: Self = Self { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), name: None };
 
     /// # Errors
     /// When `host` is not an address of this machine, or a name of one.
     pub(super) async fn resolve(host: &Host) -> Result<Self, CliError> {
         let name = match host {
-            Host::Ipv4(ip) => return Self::of_ip((*ip).into()),
-            Host::Ipv6(ip) => return Self::of_ip((*ip).into()),
+            Host::Ipv4(ip) => return Self::from_ip((*ip).into()),
+            Host::Ipv6(ip) => return Self::from_ip((*ip).into()),
             Host::Domain(name) => name,
         };
         let found = tokio::net::lookup_host((name.as_str(), 0)).await;
         let found =
             found.map_err(|error| CliError::usage(format!("cannot resolve {name}: {error}")).hint(LIST_ADDRESSES))?;
-        Self::of_name(name, found.map(|found| found.ip()).collect(), |ip| Self::of_ip(ip).is_ok())
+        Self::from_name(name, found.map(|found| found.ip()).collect(), |ip| Self::from_ip(ip).is_ok())
     }
 
-    fn of_ip(ip: IpAddr) -> Result<Self, CliError> {
+    fn from_ip(ip: IpAddr) -> Result<Self, CliError> {
         let ip = ip.to_canonical();
         if ip.is_unspecified() || ip.is_multicast() || ip == Ipv4Addr::BROADCAST {
             let problem = format!("--at {ip} is not an address that other machines can connect to");
@@ -46,7 +46,7 @@ impl Address {
         }
     }
 
-    fn of_name(name: &str, mut found: Vec<IpAddr>, is_local: impl Fn(IpAddr) -> bool) -> Result<Self, CliError> {
+    fn from_name(name: &str, mut found: Vec<IpAddr>, is_local: impl Fn(IpAddr) -> bool) -> Result<Self, CliError> {
         found.sort_by_key(|ip| (ip.is_ipv6(), *ip));
         found.dedup();
         // Debian maps a machine's own name to 127.0.1.1, where no other machine could reach it.
@@ -89,10 +89,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_stands_for_a_network_address_of_this_machine() {
+    fn resolves_name_to_local_network_address() {
         let resolve = |name: &str, found: &[&str]| {
             let found = found.iter().map(|ip| ip.parse().expect("an address")).collect();
-            let address = Address::of_name(name, found, |ip| ip.to_string() != "10.0.0.1");
+            let address = ServeAddress::from_name(name, found, |ip| ip.to_string() != "10.0.0.1");
             address.map(|address| address.ip.to_string()).map_err(|error| error.to_string())
         };
         assert_eq!(resolve("nas", &["127.0.1.1", "fd00::2", "10.0.0.1", "10.0.0.2"]).as_deref(), Ok("10.0.0.2"));

@@ -1,7 +1,7 @@
 //! The certificate that `serve` presents to users unless another one is configured. The cluster's own CA issues it.
 //!
-//! It is kept across restarts, because a browser's security exception applies to one certificate, and renewed long before it
-//! expires.
+//! It is kept across restarts, because a browser's security exception applies to one certificate, and renewed long
+//! before it expires.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use ringmaster_domain::SecretId;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::local;
 use ringmaster_protocol::key_ring::KeyRing;
-use ringmaster_trust::{Pair, UsersCa};
+use ringmaster_trust::{CertificateKeyPair, UsersCa};
 
 /// Relative to the folder of `serve`.
 const FOLDER: &str = "tls";
@@ -25,27 +25,27 @@ const CERTIFICATE: &str = "certificate.pem";
 const KEY: &str = "key.pem";
 const AUTHORITY: &str = "authority.pem";
 /// How often a running process checks whether renewal is due.
-const AGAIN: Duration = Duration::from_secs(24 * 3600);
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// A certificate is renewed when less than this is left: a quarter of its lifetime.
 const RENEW_BEFORE_MS: u64 = 90 * 24 * 3600 * 1000;
 
 /// How often the secret file is checked for a rotation.
-const LOOK: Duration = Duration::from_secs(5);
+const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The configuration section that refers to the generated files.
-pub(super) const SECTION: &str = "# Issued by the cluster's own CA and renewed by `serve`. To use your own, change both paths.\n\
+pub(super) const CONFIG_SECTION: &str = "# Issued by the cluster's own CA and renewed by `serve`. To use your own, change both paths.\n\
      [tls]\ncertificate = \"tls/certificate.pem\"\nkey = \"tls/key.pem\"\n\n";
 
 /// The certificate files that `serve` issues and renews.
-pub(super) struct OwnCertificate {
+pub(super) struct SelfIssuedCertificate {
     folder: PathBuf,
     host: String,
     secret_file: PathBuf,
 }
 
-impl OwnCertificate {
+impl SelfIssuedCertificate {
     /// Returns `None` if the node serves without TLS or is configured with another certificate.
-    pub(super) fn of(folder: &Path, config: &DirectoryConfig) -> Option<Self> {
+    pub(super) fn from_config(folder: &Path, config: &DirectoryConfig) -> Option<Self> {
         let own = folder.join(FOLDER);
         if config.tls()? != (own.join(CERTIFICATE).as_path(), own.join(KEY).as_path()) {
             return None;
@@ -56,64 +56,65 @@ impl OwnCertificate {
     }
 
     /// The path of the CA certificate that clients must trust.
-    pub(super) fn authority(&self) -> PathBuf {
+    pub(super) fn ca_file(&self) -> PathBuf {
         self.folder.join(AUTHORITY)
     }
 
-    /// Writes the files, unless the existing ones are still good. Returns the id of the secret that the CA is derived from.
+    /// Writes the files, unless the existing ones are still good. Returns the id of the secret that the CA is derived
+    /// from.
     pub(super) fn issue(&self) -> Result<SecretId, CliError> {
-        let cannot = |error: std::io::Error| {
+        let write_error = |error: std::io::Error| {
             CliError::local(format!("cannot write a certificate to {}", self.folder.display()), &error)
         };
         let ring = KeyRing::read(&self.secret_file)?;
         let authority = UsersCa::new(ring.first())?;
         let now_ms = SharedClock::system().wall_ms();
-        if self.is_good(&authority, now_ms) {
+        if self.is_current(&authority, now_ms) {
             return Ok(ring.first().id());
         }
         let issued = authority.issue(std::slice::from_ref(&self.host), now_ms)?;
-        local::make_folders(&self.folder, 0o700).map_err(cannot)?;
+        local::make_folders(&self.folder, 0o700).map_err(write_error)?;
         for (name, text) in [(AUTHORITY, authority.certificate()), (KEY, issued.key), (CERTIFICATE, issued.certificate)]
         {
             let next = self.folder.join(format!("{name}.next"));
             let _ = fs::remove_file(&next);
             secret::write(&next, text.as_bytes())?;
-            fs::rename(&next, self.folder.join(name)).map_err(cannot)?;
+            fs::rename(&next, self.folder.join(name)).map_err(write_error)?;
         }
-        local::sync_folder(&self.folder).map_err(cannot)?;
+        local::sync_folder(&self.folder).map_err(write_error)?;
         Ok(ring.first().id())
     }
 
-    fn is_good(&self, authority: &UsersCa, now_ms: u64) -> bool {
+    fn is_current(&self, authority: &UsersCa, now_ms: u64) -> bool {
         let certificate = self.folder.join(CERTIFICATE);
         let is_valid = |pem: String| {
             [now_ms, now_ms + RENEW_BEFORE_MS].iter().all(|at_ms| authority.has_issued(&pem, &self.host, *at_ms))
         };
-        self.authority().is_file()
-            && Pair::read(&certificate, &self.folder.join(KEY)).is_ok()
+        self.ca_file().is_file()
+            && CertificateKeyPair::read(&certificate, &self.folder.join(KEY)).is_ok()
             && fs::read_to_string(&certificate).is_ok_and(is_valid)
     }
 
     /// Renews the certificate before it expires, and when the cluster secret is no longer `secret_id`. Never returns.
     /// The node reloads the files automatically.
-    pub(super) async fn renew(&self, mut by: SecretId) {
+    pub(super) async fn renew(&self, mut secret_id: SecretId) {
         let mut issued = Instant::now();
         loop {
-            tokio::time::sleep(LOOK).await;
-            let is_by_another = KeyRing::read(&self.secret_file).is_ok_and(|ring| ring.first().id() != by);
-            if !is_by_another && issued.elapsed() < AGAIN {
+            tokio::time::sleep(SECRET_POLL_INTERVAL).await;
+            let secret_changed = KeyRing::read(&self.secret_file).is_ok_and(|ring| ring.first().id() != secret_id);
+            if !secret_changed && issued.elapsed() < RENEWAL_CHECK_INTERVAL {
                 continue;
             }
             match self.issue() {
                 Ok(secret) => {
-                    if is_by_another {
-                        let file = self.authority();
+                    if secret_changed {
+                        let file = self.ca_file();
                         Output::note(format_args!(
                             "the cluster secret has changed: give clients the new CA certificate {}",
                             file.display()
                         ));
                     }
-                    (by, issued) = (secret, Instant::now());
+                    (secret_id, issued) = (secret, Instant::now());
                 }
                 Err(error) => Output::note(error),
             }
@@ -132,8 +133,11 @@ mod tests {
         let issue = |host: &str, byte: &str| {
             drop(fs::remove_file(&secret_file));
             secret::write(&secret_file, byte.repeat(32).as_bytes()).expect("written");
-            let own =
-                OwnCertificate { folder: folder.clone(), host: host.to_owned(), secret_file: secret_file.clone() };
+            let own = SelfIssuedCertificate {
+                folder: folder.clone(),
+                host: host.to_owned(),
+                secret_file: secret_file.clone(),
+            };
             own.issue().expect("issued");
             (own, fs::read(folder.join(CERTIFICATE)).expect("a certificate"))
         };
@@ -146,7 +150,7 @@ mod tests {
 
         let authority = UsersCa::new(KeyRing::read(&secret_file).expect("a secret").first()).expect("a CA");
         let in_days = |days: u64| SharedClock::system().wall_ms() + days * 24 * 3600 * 1000;
-        assert!(own.is_good(&authority, in_days(200)) && !own.is_good(&authority, in_days(300)));
+        assert!(own.is_current(&authority, in_days(200)) && !own.is_current(&authority, in_days(300)));
         fs::remove_file(folder.join(KEY)).expect("removed");
         assert_ne!(issue("10.0.0.2", "bb").1, rotated, "a certificate without its key is replaced");
     }

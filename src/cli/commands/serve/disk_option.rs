@@ -3,41 +3,41 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::folder::Folder;
-use super::mounts::DataFolder;
-use super::wrong;
+use super::config_error;
+use super::folder::ServeFolder;
+use super::mounts::MarkedDataDir;
 use crate::commands::secret;
 use crate::commands::server_args::ServeArgs;
 use crate::error::CliError;
-use ringmaster_config::{FileServerConfig, Role};
+use ringmaster_config::{FileServerConfig, ProcessRole};
 use ringmaster_fileserver::{check_folders, uuid_of};
 use ringmaster_platform::local;
 
 const ALLOW_SHARED: &str = "allow_shared_file_system";
 
 /// Checks the disks for a folder that does not exist yet.
-pub(super) fn check_new(folder: &Folder, args: &ServeArgs) -> Result<(), CliError> {
-    check(folder, Vec::new(), &asked(args)?, args.allow_shared_file_system)
+pub(super) fn check_new(folder: &ServeFolder, args: &ServeArgs) -> Result<(), CliError> {
+    check(folder, Vec::new(), &requested_disks(args)?, args.allow_shared_file_system)
 }
 
 /// Saves the disks that are not listed yet. It never removes one.
 ///
 /// # Errors
 /// When a disk cannot be used, or the file cannot be edited. Nothing is changed then.
-pub(super) fn save(folder: &Folder, args: &ServeArgs) -> Result<(), CliError> {
+pub(super) fn save(folder: &ServeFolder, args: &ServeArgs) -> Result<(), CliError> {
     if args.disks.is_empty() {
         return Ok(());
     }
     let (file, server) = (folder.file_server(), folder.read()?.1.server);
     let mut listed = server.folders().to_vec();
     if server.data_dirs.is_empty() {
-        DataFolder::of_file_server(&file, &server.data_dir).check()?;
+        MarkedDataDir::for_file_server(&file, &server.data_dir).check()?;
         let is_first_start = folder.unclaimed().exists() || folder.joining().exists();
         if is_first_start && uuid_of(&server.data_dir)?.is_none() {
             listed.clear();
         }
     }
-    let mut new = asked(args)?;
+    let mut new = requested_disks(args)?;
     new.retain(|disk| !listed.contains(disk));
     let starts_sharing = args.allow_shared_file_system && !server.allow_shared_file_system;
     if new.is_empty() && !starts_sharing && !server.data_dirs.is_empty() {
@@ -48,25 +48,26 @@ pub(super) fn save(folder: &Folder, args: &ServeArgs) -> Result<(), CliError> {
     check(folder, present, &new, starts_sharing || server.allow_shared_file_system)?;
     listed.extend(new);
 
-    let cannot = |error: std::io::Error| CliError::local(format!("cannot update {}", file.display()), &error);
+    let update_error = |error: std::io::Error| CliError::local(format!("cannot update {}", file.display()), &error);
     let relative = listed.iter().map(|disk| disk.strip_prefix(folder.path()).unwrap_or(disk));
-    let text = with_disks(&fs::read_to_string(&file).map_err(cannot)?, &relative.collect::<Vec<_>>(), starts_sharing)?;
+    let text =
+        with_disks(&fs::read_to_string(&file).map_err(update_error)?, &relative.collect::<Vec<_>>(), starts_sharing)?;
     let draft = file.with_extension("toml.next");
     drop(fs::remove_file(&draft));
     secret::write(&draft, text.as_bytes())?;
-    let result = match FileServerConfig::load(&draft, ringmaster_config::environment_of(Role::FileServer), &[]) {
+    let result = match FileServerConfig::load(&draft, ringmaster_config::environment_of(ProcessRole::FileServer), &[]) {
         Ok(config) if config.server.data_dirs == listed => Ok(()),
         Ok(_) => Err(CliError::usage(format!("cannot add --disk to {}", file.display()))),
-        Err(error) => Err(wrong(&file, &error)),
+        Err(error) => Err(config_error(&file, &error)),
     };
     if let Err(error) = result {
         drop(fs::remove_file(&draft));
         return Err(error.hint("nothing was changed; set `server.data_dirs` in that file or in the environment"));
     }
-    fs::rename(&draft, &file).and_then(|()| local::sync_folder(folder.path())).map_err(cannot)
+    fs::rename(&draft, &file).and_then(|()| local::sync_folder(folder.path())).map_err(update_error)
 }
 
-fn asked(args: &ServeArgs) -> Result<Vec<PathBuf>, CliError> {
+fn requested_disks(args: &ServeArgs) -> Result<Vec<PathBuf>, CliError> {
     let absolute = |disk: &PathBuf| match std::path::absolute(disk) {
         Ok(path) => Ok(path.components().collect()),
         Err(error) => Err(CliError::local(format!("cannot use the disk {}", disk.display()), &error)),
@@ -74,7 +75,7 @@ fn asked(args: &ServeArgs) -> Result<Vec<PathBuf>, CliError> {
     args.disks.iter().map(absolute).collect()
 }
 
-fn check(folder: &Folder, mut all: Vec<PathBuf>, new: &[PathBuf], may_share: bool) -> Result<(), CliError> {
+fn check(folder: &ServeFolder, mut all: Vec<PathBuf>, new: &[PathBuf], may_share: bool) -> Result<(), CliError> {
     if let Some(disk) = new.iter().find(|disk| folder.path().starts_with(disk)) {
         return Err(CliError::usage(format!("--disk {} contains {}", disk.display(), folder.path().display()))
             .hint("give the disk a folder of its own"));

@@ -1,4 +1,5 @@
-//! `server.data_dirs`: what is checked before a disk is opened, where its join token comes from, and how the list is reread.
+//! `server.data_dirs`: what is checked before a disk is opened, where its join token comes from, and how the list is
+//! reread.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,27 +8,27 @@ use anyhow::ensure;
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
 
-use super::first_use::FirstUse;
-use super::folder::Folder;
-use super::mounts::DataFolder;
-use super::{Running, file_server_options, own_token, read_token, start_file_server};
+use super::first_use::DataDirUseMarkers;
+use super::folder::ServeFolder;
+use super::mounts::MarkedDataDir;
+use super::{ServerProcessHandle, file_server_options, own_token, read_token, start_file_server};
 use crate::error::CliError;
-use ringmaster_config::{FileServerConfig, Role};
-use ringmaster_directory::node::App;
-use ringmaster_fileserver::{Custodian, DiskList, check_folders, stamp_of, start_disks, uuid_of};
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_config::{FileServerConfig, ProcessRole};
+use ringmaster_directory::node::SharedNode;
+use ringmaster_fileserver::{DiskList, DiskOpenHooks, check_folders, stamp_of, start_disks, uuid_of};
+use ringmaster_protocol::join::SignedJoinToken;
 use ringmaster_protocol::key_ring::KeyRing;
 
 /// The command that runs the disks.
-pub(super) enum Host {
+pub(super) enum DiskHostCommand {
     /// `fileserver`, with its `--set` flags.
     FileServer { flags: Vec<String> },
     /// `serve`, which has the cluster secret and so creates its own tokens.
-    Serve { secret_file: PathBuf, node: App, default_folder: PathBuf },
+    Serve { secret_file: PathBuf, node: SharedNode, default_folder: PathBuf },
 }
 
-struct Keeper {
-    host: Host,
+struct ConfiguredDiskHooks {
+    host: DiskHostCommand,
     config_file: PathBuf,
     /// The configuration as of the latest reload.
     config: Mutex<FileServerConfig>,
@@ -35,31 +36,39 @@ struct Keeper {
 
 /// Starts the file server of `serve`, with one disk or several.
 pub(super) async fn start_in(
-    folder: &Folder,
+    folder: &ServeFolder,
     config: FileServerConfig,
     secret_file: &Path,
-    node: &App,
-) -> anyhow::Result<Running> {
+    node: &SharedNode,
+) -> anyhow::Result<ServerProcessHandle> {
     if config.server.data_dirs.is_empty() {
-        // The token names this server's existing identity, so that the holder of the cluster secret can replace its key.
+        // The token names this server's existing identity, so that the holder of the cluster secret can replace its
+        // key.
         let token = own_token(KeyRing::read(secret_file)?.first(), uuid_of(&config.server.data_dir)?)?;
         return start_file_server(config, Some(token)).await;
     }
-    let host =
-        Host::Serve { secret_file: secret_file.to_owned(), node: Arc::clone(node), default_folder: folder.files() };
+    let host = DiskHostCommand::Serve {
+        secret_file: secret_file.to_owned(),
+        node: Arc::clone(node),
+        default_folder: folder.files(),
+    };
     start(&folder.file_server(), config, host).await
 }
 
-pub(super) async fn start(config_file: &Path, config: FileServerConfig, host: Host) -> anyhow::Result<Running> {
-    let (options, list) = (file_server_options(&config, None).await?, list_of(&config));
-    let keeper = Arc::new(Keeper { host, config_file: config_file.to_owned(), config: Mutex::new(config) });
-    let disks = Arc::new(start_disks(options, list, keeper.clone()).await?);
+pub(super) async fn start(
+    config_file: &Path,
+    config: FileServerConfig,
+    host: DiskHostCommand,
+) -> anyhow::Result<ServerProcessHandle> {
+    let (options, list) = (file_server_options(&config, None).await?, disk_list(&config));
+    let hooks = Arc::new(ConfiguredDiskHooks { host, config_file: config_file.to_owned(), config: Mutex::new(config) });
+    let disks = Arc::new(start_disks(options, list, hooks.clone()).await?);
     let reloaded = Arc::clone(&disks);
-    Ok(Running {
+    Ok(ServerProcessHandle {
         stopped: std::future::pending().boxed(),
         stop: Box::pin(async move { disks.shutdown().await }),
         reload: None,
-        reload_disks: Some(Box::new(move || match keeper.reload() {
+        reload_disks: Some(Box::new(move || match hooks.reload() {
             Ok(list) => reloaded.set(list),
             Err(error) => {
                 tracing::error!(
@@ -77,7 +86,10 @@ pub(super) fn check(config_file: &Path, config: &FileServerConfig) -> Result<(),
     let mut errors = Vec::new();
     let mut present = server.data_dirs.clone();
     present.retain(|folder| {
-        FirstUse::of_disk(config_file, config, folder).check_disk().map_err(|error| errors.push(error)).is_ok()
+        DataDirUseMarkers::for_disk(config_file, config, folder)
+            .check_disk()
+            .map_err(|error| errors.push(error))
+            .is_ok()
     });
     errors.extend(check_folders(&present, server.allow_shared_file_system));
     let reasons: Vec<String> = errors.iter().map(|error| format!("{error:#}")).collect();
@@ -87,40 +99,42 @@ pub(super) fn check(config_file: &Path, config: &FileServerConfig) -> Result<(),
     Err(CliError::refused(reasons.join("; ")).hint("mount the disks, or correct `server.data_dirs`"))
 }
 
-fn list_of(config: &FileServerConfig) -> DiskList {
+fn disk_list(config: &FileServerConfig) -> DiskList {
     DiskList { folders: config.server.data_dirs.clone(), may_share_file_system: config.server.allow_shared_file_system }
 }
 
-impl Keeper {
+impl ConfiguredDiskHooks {
     fn config(&self) -> FileServerConfig {
         self.config.lock().clone()
     }
 
     fn reload(&self) -> anyhow::Result<DiskList> {
         let config = match &self.host {
-            Host::FileServer { flags } => {
+            DiskHostCommand::FileServer { flags } => {
                 FileServerConfig::load(&self.config_file, ringmaster_config::environment(), flags)
             }
-            Host::Serve { .. } => {
-                FileServerConfig::load(&self.config_file, ringmaster_config::environment_of(Role::FileServer), &[])
-            }
+            DiskHostCommand::Serve { .. } => FileServerConfig::load(
+                &self.config_file,
+                ringmaster_config::environment_of(ProcessRole::FileServer),
+                &[],
+            ),
         }?;
         ensure!(!config.server.data_dirs.is_empty(), "going back to `server.data_dir` needs a restart");
-        let list = list_of(&config);
+        let list = disk_list(&config);
         tracing::info!(disks = list.folders.len(), "reloaded the list of disks; other keys apply after a restart");
         *self.config.lock() = config;
         Ok(list)
     }
 }
 
-impl Custodian for Keeper {
-    fn before_opening(&self, folder: &Path) -> anyhow::Result<Option<SignedToken>> {
+impl DiskOpenHooks for ConfiguredDiskHooks {
+    fn before_opening(&self, folder: &Path) -> anyhow::Result<Option<SignedJoinToken>> {
         let config = self.config();
-        FirstUse::of_disk(&self.config_file, &config, folder).check_disk()?;
+        DataDirUseMarkers::for_disk(&self.config_file, &config, folder).check_disk()?;
         let configured = config.cluster.join_token_file.as_deref().map(read_token).transpose().map(Option::flatten);
-        let Host::Serve { secret_file, node, default_folder } = &self.host else { return configured };
+        let DiskHostCommand::Serve { secret_file, node, default_folder } = &self.host else { return configured };
         if folder == default_folder {
-            DataFolder::of_file_server(&self.config_file, folder).check_disk()?;
+            MarkedDataDir::for_file_server(&self.config_file, folder).check_disk()?;
         }
         // A token that replaces a key makes its disk trust this cluster instead of the one that it belongs to.
         let owner = stamp_of(folder)?.and_then(|stamp| stamp.cluster_id);
@@ -136,6 +150,6 @@ impl Custodian for Keeper {
     }
 
     fn opened(&self, folder: &Path) {
-        FirstUse::of_disk(&self.config_file, &self.config(), folder).mark();
+        DataDirUseMarkers::for_disk(&self.config_file, &self.config(), folder).mark();
     }
 }

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use crate::error::CliError;
 use crate::password::{read_secret_file, warn_about_short_secret};
-use ringmaster_client::{ClientError, Directory};
+use ringmaster_client::{ClientError, DirectoryClient};
 use ringmaster_config::BucketRetention;
 use ringmaster_directory::service::accounts::{ImportedKey, check_password};
-use ringmaster_protocol::api::Mkdir;
-use ringmaster_protocol::keys::{KeyRequest, MakeKey};
+use ringmaster_protocol::api::MkdirRequest;
+use ringmaster_protocol::keys::{CreateKeyRequest, KeyRequest};
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::retention::SetRetention;
+use ringmaster_protocol::retention::SetRetentionRequest;
 use ringmaster_protocol::sharing::SharePermission;
 
 pub(super) const ADMIN: &str = "admin";
@@ -24,14 +24,14 @@ const MAX_BUCKETS: usize = 100;
 
 /// The admin's password, access key and buckets. Each is optional.
 #[derive(Default)]
-pub(super) struct FirstStart {
+pub(super) struct FirstStartSetup {
     pub(super) password: Option<String>,
     /// The access key and its secret.
     key: Option<(String, String)>,
     buckets: Vec<String>,
 }
 
-impl FirstStart {
+impl FirstStartSetup {
     /// # Errors
     /// When the server would refuse one of the values.
     pub(super) fn from_environment() -> Result<Self, CliError> {
@@ -64,10 +64,11 @@ impl FirstStart {
         Ok(Self { password, key, buckets })
     }
 
-    /// Creates the buckets and then the key, so a client whose key works finds its buckets. Repeating it changes nothing.
+    /// Creates the buckets and then the key, so a client whose key works finds its buckets. Repeating it changes
+    /// nothing.
     pub(super) async fn apply(
         &self,
-        directory: Directory,
+        directory: DirectoryClient,
         password: &str,
         retention: BucketRetention,
     ) -> Result<(), CliError> {
@@ -89,21 +90,22 @@ impl FirstStart {
         })
     }
 
-    async fn create(&self, directory: &Directory, retention: BucketRetention) -> Result<(), ClientError> {
+    async fn create(&self, directory: &DirectoryClient, retention: BucketRetention) -> Result<(), ClientError> {
         for name in &self.buckets {
             let path = format!("/{name}");
-            or_existing(directory.mkdir(&Mkdir { path: path.clone(), owner: None }).await)?;
+            ignore_existing(directory.mkdir(&MkdirRequest { path: path.clone(), owner: None }).await)?;
             // Use the same retention as for a bucket that is created through S3.
             if retention == BucketRetention::None {
                 let (versions_keep, versions_ms, trash_ms) = (Some(0), None, Some(0));
                 let path = Some(path);
-                let nothing = SetRetention { file_id: None, path, owner: None, versions_keep, versions_ms, trash_ms };
-                directory.set_retention(&nothing).await?;
+                let no_retention =
+                    SetRetentionRequest { file_id: None, path, owner: None, versions_keep, versions_ms, trash_ms };
+                directory.set_retention(&no_retention).await?;
             }
         }
         let Some((id, secret)) = self.key.clone() else { return Ok(()) };
         warn_about_short_secret(&secret);
-        let mut request = KeyRequest::from(MakeKey {
+        let mut request = KeyRequest::from(CreateKeyRequest {
             name: "from the environment".to_owned(),
             file_id: None,
             path: None,
@@ -114,11 +116,11 @@ impl FirstStart {
             downloads: None,
         });
         (request.manage, request.access_key, request.secret_key) = (true, Some(id), Some(secret));
-        or_existing(directory.create_key(&request).await)
+        ignore_existing(directory.create_key(&request).await)
     }
 }
 
-fn or_existing<T>(created: Result<T, ClientError>) -> Result<(), ClientError> {
+fn ignore_existing<T>(created: Result<T, ClientError>) -> Result<(), ClientError> {
     created.map(drop).or_else(|error| if error.code() == Some(Code::AlreadyExists) { Ok(()) } else { Err(error) })
 }
 
@@ -149,8 +151,8 @@ fn is_bucket_name(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn read(variables: &[(&str, &str)]) -> Result<FirstStart, CliError> {
-        FirstStart::read(&|name| variables.iter().find(|(set, _)| *set == name).map(|(_, value)| value.into()))
+    fn read(variables: &[(&str, &str)]) -> Result<FirstStartSetup, CliError> {
+        FirstStartSetup::read(&|name| variables.iter().find(|(set, _)| *set == name).map(|(_, value)| value.into()))
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Lets `directory` and `fileserver` record outside their data directory that they have used it.
 //!
-//! A marker belongs to one data directory and one node id, so that several servers can share a configuration file, and a
-//! replacement node with a new id starts. It goes to the first of several folders that is writable; all of them are searched.
+//! A marker belongs to one data directory and one node id, so that several servers can share a configuration file, and
+//! a replacement node with a new id starts. It goes to the first of several folders that is writable; all of them are
+//! searched.
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -10,17 +11,17 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::mounts::{is_there, missing_disk};
+use super::mounts::{may_exist, missing_disk};
 use crate::error::CliError;
 use ringmaster_config::{DirectoryConfig, FileServerConfig};
 use ringmaster_platform::{hashing, local};
-use ringmaster_protocol::join::SignedToken;
+use ringmaster_protocol::join::SignedJoinToken;
 
 const FORMAT: u32 = 1;
 
 /// The content of a marker file. An unreadable marker still proves earlier use.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
-struct Record {
+struct UseMarkerRecord {
     format: u32,
     /// Informational: shows the operator which data directory the marker is for.
     data_dir: String,
@@ -28,7 +29,7 @@ struct Record {
     join_token: Option<String>,
 }
 
-pub(super) struct FirstUse {
+pub(super) struct DataDirUseMarkers {
     data_dir: PathBuf,
     /// If any of these entries exists, the disk is mounted, and the server itself checks for missing files.
     own_entries: &'static [&'static str],
@@ -39,8 +40,8 @@ pub(super) struct FirstUse {
     remedy: String,
 }
 
-impl FirstUse {
-    pub(super) fn of_directory(path: &Path, config: &DirectoryConfig) -> Self {
+impl DataDirUseMarkers {
+    pub(super) fn for_directory(path: &Path, config: &DirectoryConfig) -> Self {
         let (id, data_dir) = (config.node.node_id(), absolute(&config.node.data_dir));
         let remedy = format!(
             "this node must not restart with its old id: remove it (`ringmaster cluster remove {id}`) and add it under a new \
@@ -55,14 +56,14 @@ impl FirstUse {
         }
     }
 
-    pub(super) fn of_file_server(path: &Path, config: &FileServerConfig, token: Option<&SignedToken>) -> Self {
+    pub(super) fn for_file_server(path: &Path, config: &FileServerConfig, token: Option<&SignedJoinToken>) -> Self {
         let join_token = token.and_then(|token| token.read().ok()).map(|token| token.id.to_string());
-        Self { join_token, ..Self::of_disk(path, config, &config.server.data_dir) }
+        Self { join_token, ..Self::for_disk(path, config, &config.server.data_dir) }
     }
 
     /// For an entry of `server.data_dirs`. A new join token does not prove that this disk was replaced, because it may
     /// be for another disk.
-    pub(super) fn of_disk(path: &Path, config: &FileServerConfig, folder: &Path) -> Self {
+    pub(super) fn for_disk(path: &Path, config: &FileServerConfig, folder: &Path) -> Self {
         let (data_dir, token_file) = (absolute(folder), config.cluster.join_token_file.as_deref());
         Self {
             markers: markers(path, "fileserver", &data_dir, token_file, state_directories()),
@@ -75,8 +76,8 @@ impl FirstUse {
     }
 
     /// The markers that forbid a start, for a message; `None` unless the folder has been used and is empty now.
-    fn obstacles(&self) -> Option<String> {
-        if self.own_entries.iter().any(|name| is_there(&self.data_dir.join(name))) {
+    fn blocking_markers(&self) -> Option<String> {
+        if self.own_entries.iter().any(|name| may_exist(&self.data_dir.join(name))) {
             return None;
         }
         // A folder that cannot be searched cannot have been written either.
@@ -92,13 +93,13 @@ impl FirstUse {
 
     /// As [`Self::check`], for one of several disks.
     pub(super) fn check_disk(&self) -> anyhow::Result<()> {
-        self.obstacles().map_or(Ok(()), |markers| Err(missing_disk(&self.data_dir, &markers)))
+        self.blocking_markers().map_or(Ok(()), |markers| Err(missing_disk(&self.data_dir, &markers)))
     }
 
     /// # Errors
     /// When the folder has been used and holds nothing of this server now.
     pub(super) fn check(&self) -> Result<(), CliError> {
-        let Some(markers) = self.obstacles() else { return Ok(()) };
+        let Some(markers) = self.blocking_markers() else { return Ok(()) };
         Err(CliError::refused(format!("{} has been used before, but is missing or empty now", self.data_dir.display()))
             .hint("mount its disk or put the folder back, then start again; nothing was changed in it")
             .hint(format!("if it is permanently lost, {}", self.remedy))
@@ -108,9 +109,9 @@ impl FirstUse {
     /// Records that the folder is in use. A failure is only logged, because a server has to start on a full disk.
     pub(super) fn mark(&self) {
         let data_dir = self.data_dir.display().to_string();
-        let record = Record { format: FORMAT, data_dir, join_token: self.join_token.clone() };
+        let record = UseMarkerRecord { format: FORMAT, data_dir, join_token: self.join_token.clone() };
         let store =
-            |marker: &PathBuf| read(marker).is_some_and(|kept| kept == record) || write(marker, &record).is_ok();
+            |marker: &PathBuf| read(marker).is_some_and(|stored| stored == record) || write(marker, &record).is_ok();
         let (existing, absent): (Vec<&PathBuf>, Vec<&PathBuf>) =
             self.markers.iter().partition(|marker| marker.exists());
         let updated = existing.into_iter().filter(|marker| store(marker)).count();
@@ -156,12 +157,12 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).components().collect()
 }
 
-fn read(marker: &Path) -> Option<Record> {
-    let record: Record = serde_json::from_slice(&std::fs::read(marker).ok()?).ok()?;
+fn read(marker: &Path) -> Option<UseMarkerRecord> {
+    let record: UseMarkerRecord = serde_json::from_slice(&std::fs::read(marker).ok()?).ok()?;
     (record.format == FORMAT).then_some(record)
 }
 
-fn write(marker: &Path, record: &Record) -> std::io::Result<()> {
+fn write(marker: &Path, record: &UseMarkerRecord) -> std::io::Result<()> {
     let mut file = local::private().create(true).truncate(true).open(marker)?;
     file.write_all(&serde_json::to_vec(record)?)?;
     file.sync_all()?;
@@ -173,9 +174,9 @@ mod tests {
     use super::*;
 
     /// The configuration's folder does not exist, which makes it unwritable for root too.
-    fn server(root: &Path, data_dir: &str, id: &str, token: Option<&str>) -> FirstUse {
+    fn server(root: &Path, data_dir: &str, id: &str, token: Option<&str>) -> DataDirUseMarkers {
         let (data_dir, secret) = (root.join(data_dir), root.join("secret/cluster.secret"));
-        FirstUse {
+        DataDirUseMarkers {
             markers: markers(&root.join("etc/a.toml"), id, &data_dir, Some(&secret), vec![root.join("state")]),
             data_dir,
             own_entries: &["node.json"],

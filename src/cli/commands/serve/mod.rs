@@ -22,46 +22,46 @@ use futures_util::future::{BoxFuture, select};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use self::first_use::FirstUse;
+use self::first_use::DataDirUseMarkers;
 use super::server_args::ConfigArgs;
 use crate::error::CliError;
 use crate::systemd;
-use crate::{listening, one};
-use ringmaster_config::{ConfigError, DirectoryConfig, FileServerConfig, Log, LogFormat, Test};
-use ringmaster_directory::node::App;
+use crate::{listening, wait_for};
+use ringmaster_config::{ConfigError, DirectoryConfig, FileServerConfig, LogFormat, LogSection, TestSection};
+use ringmaster_directory::node::SharedNode;
 use ringmaster_domain::{ServerUuid, TokenId};
-use ringmaster_listener::monitoring::Monitoring;
-use ringmaster_listener::{Limits, descriptors};
+use ringmaster_listener::monitoring::MonitoringListener;
+use ringmaster_listener::{ListenerLimits, descriptors};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::join::{AUTOMATIC_TOKEN_BITS, JoinToken, SignedToken};
+use ringmaster_protocol::join::{AUTOMATIC_TOKEN_BITS, JoinToken, SignedJoinToken};
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_telemetry::{LogLines, start_logging};
+use ringmaster_telemetry::{LogLineFormat, start_logging};
 use ringmaster_trust::CertificateAuthority;
 use ringmaster_types::injected_bug;
 
 /// Lifetime of the join token that `serve` creates for its own file server.
-const OWN_TOKEN_MS: u64 = 60 * 60 * 1000;
+const OWN_TOKEN_TTL_MS: u64 = 60 * 60 * 1000;
 
 /// Handles to await, stop and reload a running server.
-struct Running {
+struct ServerProcessHandle {
     /// Resolves with the reason if the server stops on its own.
     stopped: BoxFuture<'static, anyhow::Error>,
     /// Stops the server after its in-flight requests have finished.
     stop: BoxFuture<'static, anyhow::Result<()>>,
     /// Reloads the cluster secret and the TLS certificate on SIGHUP. `None` for a file server.
-    reload: Option<ringmaster_directory::Reload>,
+    reload: Option<ringmaster_directory::ReloadHandle>,
     /// Applies `server.data_dirs` on SIGHUP, if the server was started with that key.
     reload_disks: Option<Box<dyn Fn() + Send + Sync>>,
 }
 
-impl Running {
+impl ServerProcessHandle {
     /// Combines two servers. `self` is stopped first, because its in-flight requests may need `other`.
-    fn with(self, other: Self) -> Self {
+    fn combine(self, other: Self) -> Self {
         Self {
-            stopped: select(self.stopped, other.stopped).map(|ended| ended.factor_first().0).boxed(),
+            stopped: select(self.stopped, other.stopped).map(|result| result.factor_first().0).boxed(),
             stop: Box::pin(async move {
-                let ended = self.stop.await;
-                other.stop.await.and(ended)
+                let result = self.stop.await;
+                other.stop.await.and(result)
             }),
             reload: self.reload.or(other.reload),
             reload_disks: self.reload_disks.or(other.reload_disks),
@@ -71,38 +71,41 @@ impl Running {
 
 pub(super) async fn directory(args: ConfigArgs) -> Result<(), CliError> {
     let config = DirectoryConfig::load(&args.config, ringmaster_config::environment(), &args.flags)
-        .map_err(|error| wrong(&args.config, &error))?;
+        .map_err(|error| config_error(&args.config, &error))?;
     prepare(&config.log, &config.test)?;
-    mounts::DataFolder::of_directory(&args.config, &config.node.data_dir).check()?;
-    let first_use = FirstUse::of_directory(&args.config, &config);
+    mounts::MarkedDataDir::for_directory(&args.config, &config.node.data_dir).check()?;
+    let first_use = DataDirUseMarkers::for_directory(&args.config, &config);
     first_use.check()?;
     // Handle SIGHUP before starting, so that an early reload does not terminate the node.
-    let hang_up = hear(SignalKind::hangup())?;
+    let hang_up = listen_for(SignalKind::hangup())?;
     let started = start_directory(config).await.map(|(running, _)| running);
     serve(started.inspect(|_| first_use.mark()), Some(hang_up)).await
 }
 
 pub(super) async fn file_server(args: ConfigArgs) -> Result<(), CliError> {
     let config = FileServerConfig::load(&args.config, ringmaster_config::environment(), &args.flags)
-        .map_err(|error| wrong(&args.config, &error))?;
+        .map_err(|error| config_error(&args.config, &error))?;
     prepare(&config.log, &config.test)?;
-    let hang_up = Some(hear(SignalKind::hangup())?);
+    let hang_up = Some(listen_for(SignalKind::hangup())?);
     if !config.server.data_dirs.is_empty() {
-        return serve(disks::start(&args.config, config, disks::Host::FileServer { flags: args.flags }).await, hang_up)
-            .await;
+        return serve(
+            disks::start(&args.config, config, disks::DiskHostCommand::FileServer { flags: args.flags }).await,
+            hang_up,
+        )
+        .await;
     }
-    mounts::DataFolder::of_file_server(&args.config, &config.server.data_dir).check()?;
+    mounts::MarkedDataDir::for_file_server(&args.config, &config.server.data_dir).check()?;
     let join_token = config.cluster.join_token_file.as_deref().map(read_token).transpose();
-    let join_token = join_token.map_err(|error| failed(&error))?.flatten();
-    let first_use = FirstUse::of_file_server(&args.config, &config, join_token.as_ref());
+    let join_token = join_token.map_err(|error| server_error(&error))?.flatten();
+    let first_use = DataDirUseMarkers::for_file_server(&args.config, &config, join_token.as_ref());
     first_use.check()?;
     serve(start_file_server(config, join_token).await.inspect(|_| first_use.mark()), hang_up).await
 }
 
 /// For `doctor`: fails if the node would refuse to start because its used data directory is empty.
 pub(super) fn check_directory_data(path: &Path, config: &DirectoryConfig) -> Result<(), CliError> {
-    mounts::DataFolder::of_directory(path, &config.node.data_dir).check()?;
-    FirstUse::of_directory(path, config).check()
+    mounts::MarkedDataDir::for_directory(path, &config.node.data_dir).check()?;
+    DataDirUseMarkers::for_directory(path, config).check()
 }
 
 /// Like `check_directory_data`, for a file server. Also fails if its join token is unusable.
@@ -111,26 +114,26 @@ pub(super) fn check_file_server_data(path: &Path, config: &FileServerConfig) -> 
     if !config.server.data_dirs.is_empty() {
         return disks::check(path, config);
     }
-    mounts::DataFolder::of_file_server(path, &config.server.data_dir).check()?;
-    FirstUse::of_file_server(path, config, join_token.as_ref()).check()
+    mounts::MarkedDataDir::for_file_server(path, &config.server.data_dir).check()?;
+    DataDirUseMarkers::for_file_server(path, config, join_token.as_ref()).check()
 }
 
 /// Process-wide setup that all servers share.
-fn prepare(log: &Log, test: &Test) -> Result<(), CliError> {
+fn prepare(log: &LogSection, test: &TestSection) -> Result<(), CliError> {
     logging(log)?;
-    plant(test);
+    inject_bug(test);
     descriptors::raise();
-    end_on_panic_in_consensus();
+    abort_on_consensus_panic();
     Ok(())
 }
 
-async fn start_directory(config: DirectoryConfig) -> anyhow::Result<(Running, App)> {
+async fn start_directory(config: DirectoryConfig) -> anyhow::Result<(ServerProcessHandle, SharedNode)> {
     let socket = reserve(config.node.listen, "node.listen")?;
     let s3 = config.s3.listen.map(|listen| reserve(listen, "s3.listen")).transpose()?;
     let peer_listener = bind(config.node.peer_listen, "node.peer_listen").await?.into_std()?;
-    let monitoring = watched(config.metrics_listen(), config.metrics_token_file()).await?;
+    let monitoring = bind_metrics(config.metrics_listen(), config.metrics_token_file()).await?;
     let clock = SharedClock::system();
-    let options = ringmaster_directory::Options {
+    let options = ringmaster_directory::DirectoryOptions {
         config,
         clock,
         socket,
@@ -141,7 +144,7 @@ async fn start_directory(config: DirectoryConfig) -> anyhow::Result<(Running, Ap
     };
     let node = ringmaster_directory::start(options).await?;
     let (mut stopped, reload, state) = (node.stopped(), Some(node.reload()), node.node());
-    let running = Running {
+    let running = ServerProcessHandle {
         reload,
         reload_disks: None,
         stopped: Box::pin(async move {
@@ -158,9 +161,9 @@ async fn start_directory(config: DirectoryConfig) -> anyhow::Result<(Running, Ap
 
 async fn file_server_options(
     config: &FileServerConfig,
-    join_token: Option<SignedToken>,
-) -> anyhow::Result<ringmaster_fileserver::Options> {
-    Ok(ringmaster_fileserver::Options {
+    join_token: Option<SignedJoinToken>,
+) -> anyhow::Result<ringmaster_fileserver::FileServerOptions> {
+    Ok(ringmaster_fileserver::FileServerOptions {
         listener: bind(config.server.listen, "server.listen").await?,
         data_dir: config.server.data_dir.clone(),
         advertise: config.server.advertise().as_str().to_owned(),
@@ -171,17 +174,20 @@ async fn file_server_options(
         clock: SharedClock::system(),
         capacity: config.server.capacity,
         pack_below: config.store.pack_below,
-        limits: Limits::of_file_server(config),
-        scrub: ringmaster_fileserver::Scrubbing { interval: config.scrub.interval, max_rate: config.scrub.max_rate },
-        monitoring: watched(config.metrics_listen(), config.metrics_token_file()).await?,
+        limits: ListenerLimits::of_file_server(config),
+        scrub: ringmaster_fileserver::ScrubOptions { interval: config.scrub.interval, max_rate: config.scrub.max_rate },
+        monitoring: bind_metrics(config.metrics_listen(), config.metrics_token_file()).await?,
     })
 }
 
-async fn start_file_server(config: FileServerConfig, join_token: Option<SignedToken>) -> anyhow::Result<Running> {
+async fn start_file_server(
+    config: FileServerConfig,
+    join_token: Option<SignedJoinToken>,
+) -> anyhow::Result<ServerProcessHandle> {
     let options = file_server_options(&config, join_token).await?;
     let server = std::sync::Arc::new(ringmaster_fileserver::start(options).await?);
     let watched = server.clone();
-    Ok(Running {
+    Ok(ServerProcessHandle {
         stopped: Box::pin(async move {
             let outcome = watched.stopped().await;
             outcome.err().unwrap_or_else(|| anyhow::anyhow!("the file server stopped unexpectedly: see its log"))
@@ -193,16 +199,16 @@ async fn start_file_server(config: FileServerConfig, join_token: Option<SignedTo
 }
 
 /// The token with which a file server of `serve` joins.
-fn own_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> anyhow::Result<SignedToken> {
+fn own_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> anyhow::Result<SignedJoinToken> {
     let clock = SharedClock::system();
-    let ends_ms = clock.wall_ms().saturating_add(OWN_TOKEN_MS);
+    let ends_ms = clock.wall_ms().saturating_add(OWN_TOKEN_TTL_MS);
     let authority = CertificateAuthority::new(secret)?.public();
     let id = TokenId(clock.random_u128() | AUTOMATIC_TOKEN_BITS);
     Ok(JoinToken { authority, id, ends_ms, replaces }.sign(secret))
 }
 
 /// Returns `None` if the file is missing: a token may be deleted once the file server has joined.
-fn read_token(file: &Path) -> anyhow::Result<Option<SignedToken>> {
+fn read_token(file: &Path) -> anyhow::Result<Option<SignedJoinToken>> {
     let text = match ringmaster_platform::local::read_secret(file) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -216,8 +222,8 @@ async fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener> {
     TcpListener::bind(address).await.map_err(|error| cannot_listen(address, key, &error))
 }
 
-async fn watched(listen: SocketAddr, token_file: Option<&Path>) -> anyhow::Result<Monitoring> {
-    Monitoring::new(bind(listen, "metrics.listen").await?, token_file)
+async fn bind_metrics(listen: SocketAddr, token_file: Option<&Path>) -> anyhow::Result<MonitoringListener> {
+    MonitoringListener::new(bind(listen, "metrics.listen").await?, token_file)
 }
 
 /// Binds a socket that starts listening later.
@@ -235,20 +241,21 @@ fn cannot_listen(address: SocketAddr, key: &str, error: &std::io::Error) -> anyh
 ///
 /// Readiness is reported to systemd as soon as a directory node listens. Serving needs a quorum, and a unit must not
 /// fail because another machine is down. `/readyz` reports whether the node can serve.
-async fn serve(started: anyhow::Result<Running>, mut hang_up: Option<Signal>) -> Result<(), CliError> {
-    let Running { mut stopped, stop, reload, reload_disks } = started.map_err(|error| failed(&error))?;
-    let mut terminate = hear(SignalKind::terminate())?;
-    let mut interrupt = hear(SignalKind::interrupt())?;
-    systemd::tell("READY=1");
+async fn serve(started: anyhow::Result<ServerProcessHandle>, mut hang_up: Option<Signal>) -> Result<(), CliError> {
+    let ServerProcessHandle { mut stopped, stop, reload, reload_disks } =
+        started.map_err(|error| server_error(&error))?;
+    let mut terminate = listen_for(SignalKind::terminate())?;
+    let mut interrupt = listen_for(SignalKind::interrupt())?;
+    systemd::notify("READY=1");
     loop {
         tokio::select! {
-            reason = &mut stopped => return Err(failed(&reason)),
-            name = either(&mut terminate, &mut interrupt) => {
+            reason = &mut stopped => return Err(server_error(&reason)),
+            name = stop_signal(&mut terminate, &mut interrupt) => {
                 tracing::info!(signal = name, "stopping");
                 break;
             }
-            () = one(&mut hang_up) => {
-                systemd::tell("RELOADING=1");
+            () = wait_for(&mut hang_up) => {
+                systemd::notify("RELOADING=1");
                 if let Some(reload) = &reload {
                     reload.now().await;
                 }
@@ -257,25 +264,25 @@ async fn serve(started: anyhow::Result<Running>, mut hang_up: Option<Signal>) ->
                     None if reload.is_none() => tracing::warn!("nothing to reload: a change of `server.data_dir` needs a restart"),
                     None => {}
                 }
-                systemd::tell("READY=1");
+                systemd::notify("READY=1");
             }
         }
     }
-    systemd::tell("STOPPING=1");
+    systemd::notify("STOPPING=1");
     tokio::select! {
-        result = stop => result.map_err(|error| failed(&error)),
+        result = stop => result.map_err(|error| server_error(&error)),
         // A second signal skips the graceful shutdown.
-        _ = either(&mut terminate, &mut interrupt) => {
+        _ = stop_signal(&mut terminate, &mut interrupt) => {
             Err(CliError::refused("stopped at the second signal, without finishing the requests in flight"))
         }
     }
 }
 
-fn hear(kind: SignalKind) -> Result<Signal, CliError> {
+fn listen_for(kind: SignalKind) -> Result<Signal, CliError> {
     signal(kind).map_err(|error| CliError::local("cannot listen for signals", &error))
 }
 
-async fn either(terminate: &mut Signal, interrupt: &mut Signal) -> &'static str {
+async fn stop_signal(terminate: &mut Signal, interrupt: &mut Signal) -> &'static str {
     tokio::select! {
         _ = terminate.recv() => "SIGTERM",
         _ = interrupt.recv() => "SIGINT",
@@ -284,7 +291,7 @@ async fn either(terminate: &mut Signal, interrupt: &mut Signal) -> &'static str 
 
 /// Aborts the process if a Raft thread panics, so that the other nodes take over. Otherwise the node would keep
 /// responding without taking part in consensus. A panic in a request fails only that request.
-fn end_on_panic_in_consensus() {
+fn abort_on_consensus_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);
@@ -294,26 +301,26 @@ fn end_on_panic_in_consensus() {
     }));
 }
 
-fn plant(test: &Test) {
+fn inject_bug(test: &TestSection) {
     if let Some(bug) = test.plant {
         tracing::error!(%bug, "`test.plant` has injected a bug into this process: it loses data; use it only in tests");
         injected_bug::set(bug);
     }
 }
 
-fn logging(log: &Log) -> Result<(), CliError> {
+fn logging(log: &LogSection) -> Result<(), CliError> {
     let lines = match log.format {
-        LogFormat::Text => LogLines::Text,
-        LogFormat::Json => LogLines::Json,
+        LogFormat::Text => LogLineFormat::Text,
+        LogFormat::Json => LogLineFormat::Json,
     };
     start_logging(lines, &log.level).map_err(|error| CliError::usage(format!("{error:#}")))
 }
 
-fn wrong(path: &Path, error: &ConfigError) -> CliError {
+fn config_error(path: &Path, error: &ConfigError) -> CliError {
     CliError::usage(format!("{} is invalid:\n  {}", path.display(), error.lines().join("\n  ")))
 }
 
 /// Includes the full chain of causes, because a server's fatal error is reported only here.
-fn failed(error: &anyhow::Error) -> CliError {
+fn server_error(error: &anyhow::Error) -> CliError {
     CliError::refused(format!("{error:#}"))
 }

@@ -14,7 +14,7 @@ use ringmaster_platform::local;
 const HAS_MARKERS: &str = ".has-markers";
 
 /// The data directory of one server, and its marker file.
-pub(super) struct DataFolder<'a> {
+pub(super) struct MarkedDataDir<'a> {
     path: &'a Path,
     marker: PathBuf,
     /// The file that the server creates at its first start.
@@ -23,14 +23,14 @@ pub(super) struct DataFolder<'a> {
     remedy: &'static str,
 }
 
-impl<'a> DataFolder<'a> {
-    pub(super) fn of_directory(config: &Path, path: &'a Path) -> Self {
+impl<'a> MarkedDataDir<'a> {
+    pub(super) fn for_directory(config: &Path, path: &'a Path) -> Self {
         let remedy =
             "keep the file servers' folders, which hold the bytes of all files, and see docs/operate/recovery.md";
         Self { path, marker: marker_of(config), identity: "node.json", remedy }
     }
 
-    pub(super) fn of_file_server(config: &Path, path: &'a Path) -> Self {
+    pub(super) fn for_file_server(config: &Path, path: &'a Path) -> Self {
         let remedy = "files without a copy on another server have to come from a backup";
         Self { path, marker: marker_of(config), identity: "server.json", remedy }
     }
@@ -38,7 +38,7 @@ impl<'a> DataFolder<'a> {
     /// # Errors
     /// When the folder has been used and has no identity file now.
     pub(super) fn check(&self) -> Result<(), CliError> {
-        if !is_there(&self.marker) || self.has_identity() {
+        if !may_exist(&self.marker) || self.has_identity() {
             return Ok(());
         }
         let (path, marker) = (self.path.display(), self.marker.display());
@@ -61,17 +61,17 @@ impl<'a> DataFolder<'a> {
     }
 
     fn has_identity(&self) -> bool {
-        is_there(&self.path.join(self.identity))
+        may_exist(&self.path.join(self.identity))
     }
 }
 
-/// Creates the markers of a `serve` folder that an earlier release has used. `has_completed_setup` says that a first start has
-/// run to its end.
-pub(super) fn mark_earlier_use(directory: &DataFolder<'_>, files: &DataFolder<'_>, has_completed_setup: bool) {
+/// Creates the markers of a `serve` folder that an earlier release has used. `has_completed_setup` says that a first
+/// start has run to its end.
+pub(super) fn mark_earlier_use(directory: &MarkedDataDir<'_>, files: &MarkedDataDir<'_>, has_completed_setup: bool) {
     let has_markers = directory.marker.with_file_name(HAS_MARKERS);
-    if !is_there(&has_markers) {
-        // Earlier releases left no markers. The file server is started after the node, and a mount point exists even when it
-        // is empty. Configuration files that were only copied to a new folder show no earlier use.
+    if !may_exist(&has_markers) {
+        // Earlier releases left no markers. The file server is started after the node, and a mount point exists even
+        // when it is empty. Configuration files that were only copied to a new folder show no earlier use.
         let has_folders = directory.path.symlink_metadata().is_ok() && files.path.symlink_metadata().is_ok();
         if files.has_identity() || (has_completed_setup && has_folders) {
             directory.mark();
@@ -92,7 +92,7 @@ pub(super) fn missing_disk(folder: &Path, markers: &str) -> anyhow::Error {
 
 /// A failure is only logged, because a server has to start on a full disk.
 fn create_marker(marker: &Path) {
-    if is_there(marker) {
+    if may_exist(marker) {
         return;
     }
     let created = local::private().create(true).truncate(false).open(marker);
@@ -102,7 +102,7 @@ fn create_marker(marker: &Path) {
 }
 
 /// An error other than "not found" is left to the server, which reports it when it opens the folder.
-pub(super) fn is_there(file: &Path) -> bool {
+pub(super) fn may_exist(file: &Path) -> bool {
     !matches!(file.try_exists(), Ok(false))
 }
 

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::folder::Folder;
-use super::{disks, failed, start_directory};
+use super::folder::ServeFolder;
+use super::{disks, server_error, start_directory};
 use crate::commands::server_args::ServeArgs;
 use crate::commands::{restore, secret};
 use crate::error::CliError;
 use crate::output::Output;
-use crate::session::Session;
+use crate::session::CliSession;
 use ringmaster_config::{DirectoryConfig, FileServerConfig};
 use ringmaster_platform::local;
 use ringmaster_protocol::key_ring::KeyRing;
@@ -28,10 +28,10 @@ const RESTORING: &str = "restoring";
 const RESTORED: &str = "restored";
 /// How long a new cluster may take to elect its only node and create its data key.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the backup that has to be restored before the folder serves users. Changes nothing.
-pub(super) fn pending(args: &ServeArgs, folder: &Folder) -> Result<Option<PathBuf>, CliError> {
+pub(super) fn pending(args: &ServeArgs, folder: &ServeFolder) -> Result<Option<PathBuf>, CliError> {
     let shown = folder.path().display();
     let Some(backup) = &args.restore else {
         return match marker(folder, RESTORING)? {
@@ -52,7 +52,7 @@ pub(super) fn pending(args: &ServeArgs, folder: &Folder) -> Result<Option<PathBu
     Ok(Some(backup))
 }
 
-fn marker(folder: &Folder, name: &str) -> Result<Option<String>, CliError> {
+fn marker(folder: &ServeFolder, name: &str) -> Result<Option<String>, CliError> {
     let path = folder.path().join(name);
     match fs::read_to_string(&path) {
         Ok(text) => Ok(Some(text)),
@@ -66,48 +66,49 @@ fn marker(folder: &Folder, name: &str) -> Result<Option<String>, CliError> {
 pub(super) async fn run(
     backup: &Path,
     args: &ServeArgs,
-    folder: &Folder,
+    folder: &ServeFolder,
     (mut config, file_server): (DirectoryConfig, FileServerConfig),
-    session: &Session,
+    session: &CliSession,
 ) -> Result<Infallible, CliError> {
-    let cannot = |error| CliError::local(format!("cannot write to {}", folder.path().display()), &error);
+    let write_error = |error| CliError::local(format!("cannot write to {}", folder.path().display()), &error);
     let ring = KeyRing::read(&config.cluster.secret_file)?;
     let peer = config.node.peer_advertise().as_str().parse().map_err(|error| CliError::usage(format!("{error}")))?;
     let directory = session.operator(vec![peer], &ring)?;
     config.node.listen_elsewhere(([127, 0, 0, 1], 0).into());
     config.s3.listen = None;
     let secret_file = config.cluster.secret_file.clone();
-    let (running, node) = start_directory(config).await.map_err(|error| failed(&error))?;
-    let servers = running.with(disks::start_in(folder, file_server, &secret_file, &node).await?);
+    let (running, node) = start_directory(config).await.map_err(|error| server_error(&error))?;
+    let servers = running.combine(disks::start_in(folder, file_server, &secret_file, &node).await?);
     let (restoring, next) = (folder.path().join(RESTORING), folder.path().join("restoring.next"));
     drop(fs::remove_file(&next));
     secret::write(&next, backup.to_string_lossy().as_bytes())?;
-    fs::rename(&next, &restoring).and_then(|()| local::sync_folder(folder.path())).map_err(cannot)?;
+    fs::rename(&next, &restoring).and_then(|()| local::sync_folder(folder.path())).map_err(write_error)?;
     let restore = async {
         let started = async {
             while !directory.restore_status().await.is_ok_and(|status| status.data_key.is_some()) {
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         let started = tokio::time::timeout(START_TIMEOUT, started).await;
         started.map_err(|_| CliError::unavailable("the new cluster did not start in time"))?;
-        let options = restore::Options::new(backup, args.index, args.old_secret_file.clone(), args.without_damaged);
-        restore::into(&options, &directory, &ring, session).await
+        let options =
+            restore::RestoreSourceArgs::new(backup, args.index, args.old_secret_file.clone(), args.without_damaged);
+        restore::restore_into(&options, &directory, &ring, session).await
     };
     let restored = tokio::select! {
         restored = restore => restored,
-        reason = servers.stopped => Err(failed(&reason)),
+        reason = servers.stopped => Err(server_error(&reason)),
     };
     let stopped = servers.stop.await;
     Output::note(restored?.trim_end());
-    stopped.map_err(|error| failed(&error))?;
+    stopped.map_err(|error| server_error(&error))?;
     match fs::remove_file(folder.unclaimed()) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(cannot(error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(write_error(error)),
         _ => {}
     }
     fs::rename(&restoring, folder.path().join(RESTORED))
         .and_then(|()| local::sync_folder(folder.path()))
-        .map_err(cannot)?;
+        .map_err(write_error)?;
     let error = match std::env::current_exe() {
         Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
         Err(error) => error,

@@ -6,31 +6,31 @@ use std::time::Duration;
 use serde::Serialize;
 use url::Url;
 
-use super::certificate::OwnCertificate;
-use super::first_start::{ADMIN, FirstStart};
-use super::folder::{Folder, SECRET, remove_marker};
+use super::certificate::SelfIssuedCertificate;
+use super::first_start::{ADMIN, FirstStartSetup};
+use super::folder::{SECRET, ServeFolder, remove_marker};
 use crate::error::CliError;
 use crate::output::Output;
-use ringmaster_client::{Directory, Limits};
+use ringmaster_client::{ClientTimeouts, DirectoryClient};
 use ringmaster_config::{BaseUrl, DirectoryConfig};
-use ringmaster_directory::node::Node;
+use ringmaster_directory::node::DirectoryNode;
 use ringmaster_domain::terms::SignupMode;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::shell::{quote, quote_path};
-use ringmaster_protocol::accounts::Signup;
+use ringmaster_protocol::accounts::SignupRequest;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::setup::SetupCode;
 
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between attempts to change the policy.
-const RETRY: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest wait for a new address or a new file server to be recorded, which takes about a second. If it fails, the
 /// servers log why.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Serialize)]
-struct Welcome {
+struct StartupMessage {
     url: String,
     s3: Option<String>,
     /// The CA that clients must trust, if the certificate is the cluster's own.
@@ -45,41 +45,45 @@ struct Welcome {
     signup_mode: Option<&'static str>,
 }
 
-pub(super) async fn wait_for_logins(node: &Node) {
+pub(super) async fn wait_for_logins(node: &DirectoryNode) {
     while !node.accepts_logins() {
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Whether the cluster still records an earlier address for this node. Logins, file servers and joining machines
 /// receive the recorded address.
-pub(super) fn has_moved(config: &DirectoryConfig, node: &Node) -> bool {
+pub(super) fn has_moved(config: &DirectoryConfig, node: &DirectoryNode) -> bool {
     node.url().is_some_and(|recorded| recorded != config.node.advertise().as_str())
 }
 
-pub(super) async fn wait_for_address(config: &DirectoryConfig, node: &Node) {
+pub(super) async fn wait_for_address(config: &DirectoryConfig, node: &DirectoryNode) {
     let recorded = async {
         while has_moved(config, node) {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     drop(tokio::time::timeout(SETTLE_TIMEOUT, recorded).await);
 }
 
 /// Requires invitations when a folder first listens on a network, unless an admin has chosen a signup mode.
-pub(super) async fn restrict_signups(folder: &Folder, config: &DirectoryConfig, node: &Node) -> Result<(), CliError> {
+pub(super) async fn restrict_signups(
+    folder: &ServeFolder,
+    config: &DirectoryConfig,
+    node: &DirectoryNode,
+) -> Result<(), CliError> {
     if !is_newly_exposed(folder, config) {
         return Ok(());
     }
     // Without a leader nobody can sign up either.
     while let Err(error) = node.default_to_invitations().await {
         tracing::debug!(?error, "the signup mode is not set yet");
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
     remove_marker(&folder.local_only())
 }
 
-pub(super) fn is_newly_exposed(folder: &Folder, config: &DirectoryConfig) -> bool {
+pub(super) fn is_newly_exposed(folder: &ServeFolder, config: &DirectoryConfig) -> bool {
     !is_local(config) && folder.local_only().exists()
 }
 
@@ -89,35 +93,36 @@ fn is_local(config: &DirectoryConfig) -> bool {
 
 /// Creates the first account if there is none, and prints the start message.
 pub(super) async fn print(
-    folder: &Folder,
-    (config, node): (&DirectoryConfig, &Node),
+    folder: &ServeFolder,
+    (config, node): (&DirectoryConfig, &DirectoryNode),
     secret: &ClusterSecret,
-    own: Option<&OwnCertificate>,
-    first: &FirstStart,
+    certificate: Option<&SelfIssuedCertificate>,
+    first_start: &FirstStartSetup,
     out: &Output,
 ) -> Result<(), CliError> {
     let url = config.node.advertise().as_str().to_owned();
     let registered = async {
         while folder.unclaimed().exists() && !node.has_file_server().await {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     drop(tokio::time::timeout(SETTLE_TIMEOUT, registered).await);
-    let ca_file = own.map(OwnCertificate::authority);
+    let ca_file = certificate.map(SelfIssuedCertificate::ca_file);
     let (mut username, mut password) = (None, None);
     if folder.unclaimed().exists() {
         let parsed: Url = url.parse().map_err(|error: url::ParseError| CliError::usage(error.to_string()))?;
-        let directory = Directory::with_authority(vec![parsed], None, Limits::default(), ca_file.as_deref())?;
-        let chosen = first.password.clone().unwrap_or_else(random_password);
-        username = claim(&directory, secret, &chosen).await?.then_some(ADMIN);
+        let directory =
+            DirectoryClient::with_authority(vec![parsed], None, ClientTimeouts::default(), ca_file.as_deref())?;
+        let chosen = first_start.password.clone().unwrap_or_else(random_password);
+        username = create_admin(&directory, secret, &chosen).await?.then_some(ADMIN);
         // A generated password must be printed even if this fails.
-        if let Err(error) = first.apply(directory, &chosen, config.s3.retention).await {
+        if let Err(error) = first_start.apply(directory, &chosen, config.s3.retention).await {
             Output::note(&error);
         }
         remove_marker(&folder.unclaimed())?;
-        password = Some(chosen).filter(|_| username.is_some() && first.password.is_none());
+        password = Some(chosen).filter(|_| username.is_some() && first_start.password.is_none());
     }
-    let welcome = Welcome {
+    let welcome = StartupMessage {
         url,
         s3: s3_url(config),
         ca_file,
@@ -130,7 +135,7 @@ pub(super) async fn print(
             SignupMode::Closed => "closed",
         }),
     };
-    out.answer(&welcome, |welcome| describe(welcome, folder, config));
+    out.result(&welcome, |welcome| describe(welcome, folder, config));
     Ok(())
 }
 
@@ -146,8 +151,8 @@ fn s3_url(config: &DirectoryConfig) -> Option<String> {
     })
 }
 
-fn describe(welcome: &Welcome, folder: &Folder, config: &DirectoryConfig) -> String {
-    let Welcome { url, .. } = welcome;
+fn describe(welcome: &StartupMessage, folder: &ServeFolder, config: &DirectoryConfig) -> String {
+    let StartupMessage { url, .. } = welcome;
     let mut text = format!("Ringmaster is running. Data folder: {}\n\n", folder.path().display());
     let mut line = |label: &str, value: &str| text += &format!("{label:15}{value}\n");
     line("Web page", url);
@@ -202,9 +207,9 @@ fn random_password() -> String {
 }
 
 /// Creates the first account. Returns `false` if there already is one.
-async fn claim(directory: &Directory, secret: &ClusterSecret, password: &str) -> Result<bool, CliError> {
+async fn create_admin(directory: &DirectoryClient, secret: &ClusterSecret, password: &str) -> Result<bool, CliError> {
     let setup_code = Some(SetupCode::of(secret).to_string());
-    let signup = Signup { username: ADMIN.to_owned(), password: password.to_owned(), setup_code, invite: None };
+    let signup = SignupRequest { username: ADMIN.to_owned(), password: password.to_owned(), setup_code, invite: None };
     match directory.signup(&signup).await {
         Ok(_) => Ok(true),
         // An interrupted start or a browser signup has already created the first account.

@@ -5,97 +5,99 @@ use std::io::{IsTerminal as _, stderr, stdin};
 
 use futures_util::stream::{FuturesUnordered, StreamExt, TryStreamExt};
 
-use super::report::Action;
-use super::side::{Side, What};
-use super::trees::{At, Pair, Step, Trees};
-use super::{Run, shown};
-use crate::below::Below;
+use super::report::SyncAction;
+use super::side::{SyncItem, SyncLocation};
+use super::trees::{SyncPair, SyncPaths, SyncWalk, SyncWalkStep};
+use super::{SyncRun, display_path};
 use crate::commands::get::blocking;
 use crate::commands::trash::confirm;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::replacement::is_on_its_way;
+use crate::remote_walk::RemoteTreeWalk;
+use crate::replacement::is_partial_name;
 use ringmaster_platform::local::folder_of;
-use ringmaster_protocol::api::{Delete, FileName};
+use ringmaster_protocol::api::{DeleteRequest, FileSelector};
 use ringmaster_protocol::problem::Code;
 
 /// One entry to delete.
-pub(super) struct Deletion {
+pub(super) struct SyncDeletion {
     names: Vec<String>,
-    at: Side,
-    what: What,
+    location: SyncLocation,
+    item: SyncItem,
     /// False for a directory whose entries were deleted one by one before it.
     recursive: bool,
 }
 
 /// A walk that finds the entries to delete. It ends at the first error, because an unreadable source entry must not be
 /// treated as absent.
-struct LeftOver<'a> {
-    run: &'a Run<'a>,
-    trees: Trees,
+struct ExtraneousWalk<'a> {
+    run: &'a SyncRun<'a>,
+    trees: SyncWalk,
     /// Whether to report the entries that are left alone.
     reports: bool,
 }
 
-impl LeftOver<'_> {
-    async fn next(&mut self) -> Result<Option<Deletion>, CliError> {
+impl ExtraneousWalk<'_> {
+    async fn next(&mut self) -> Result<Option<SyncDeletion>, CliError> {
         let excludes = &self.run.excludes;
         while let Some(step) = self.trees.next().await {
             let deletion = match step? {
-                Step::Pair(pair) if excludes.covers(&pair) => {
+                SyncWalkStep::SyncPair(pair) if excludes.covers(&pair) => {
                     self.trees.keep();
                     continue;
                 }
-                Step::Pair(Pair { names, at, from, to, .. }) => match (from, to) {
-                    (Some(What::Invalid(error)), _) | (_, Some(What::Invalid(error))) => return Err(error),
-                    (Some(What::Directory), Some(What::Directory)) => {
-                        self.trees.enter(names, at, true, true);
+                SyncWalkStep::SyncPair(SyncPair { names, paths, from, to, .. }) => match (from, to) {
+                    (Some(SyncItem::Invalid(error)), _) | (_, Some(SyncItem::Invalid(error))) => return Err(error),
+                    (Some(SyncItem::Directory), Some(SyncItem::Directory)) => {
+                        self.trees.enter(names, paths, true, true);
                         continue;
                     }
                     (Some(_), _) | (None, None) => continue,
-                    (None, Some(What::Other(kind))) => {
+                    (None, Some(SyncItem::Other(kind))) => {
                         if self.reports {
-                            Output::note(format_args!("not deleting {}: it is {kind}", shown(&at.to)));
+                            Output::note(format_args!("not deleting {}: it is {kind}", display_path(&paths.to)));
                         }
                         self.trees.keep();
                         continue;
                     }
                     // Without exclude patterns, a remote directory is instead deleted as one entry, so that it can be
                     // restored as one.
-                    (None, Some(What::Directory)) if !excludes.is_empty() || matches!(at.to, Side::Here(_)) => {
-                        self.trees.enter(names, at, false, true);
+                    (None, Some(SyncItem::Directory))
+                        if !excludes.is_empty() || matches!(paths.to, SyncLocation::Local(_)) =>
+                    {
+                        self.trees.enter(names, paths, false, true);
                         continue;
                     }
-                    (None, Some(what)) => Deletion { names, at: at.to, what, recursive: true },
+                    (None, Some(item)) => SyncDeletion { names, location: paths.to, item, recursive: true },
                 },
-                Step::End { names, at, is_left_over: true } => {
-                    Deletion { names, at: at.to, what: What::Directory, recursive: false }
+                SyncWalkStep::End { names, paths, is_extraneous: true } => {
+                    SyncDeletion { names, location: paths.to, item: SyncItem::Directory, recursive: false }
                 }
-                Step::End { .. } => continue,
+                SyncWalkStep::End { .. } => continue,
             };
-            return excludes.doubt(&deletion.names).map_or(Ok(Some(deletion)), Err);
+            return excludes.ambiguity_error(&deletion.names).map_or(Ok(Some(deletion)), Err);
         }
         Ok(None)
     }
 }
 
-impl Run<'_> {
-    /// Runs the checks that precede any deletion. With `--max-delete` it returns the complete list of deletions, so that
-    /// the limit also holds if the source changes afterwards.
-    pub(super) async fn check_deletions(&self, at: &At) -> Result<Option<Vec<Deletion>>, CliError> {
+impl SyncRun<'_> {
+    /// Runs the checks that precede any deletion. With `--max-delete` it returns the complete list of deletions, so
+    /// that the limit also holds if the source changes afterwards.
+    pub(super) async fn check_deletions(&self, paths: &SyncPaths) -> Result<Option<Vec<SyncDeletion>>, CliError> {
         if let Some(limit) = self.args.max_delete {
-            let plan = self.plan(at, limit).await?;
-            if !plan.is_empty() && self.is_source_empty(at).await? {
-                Output::note(emptying(at));
+            let plan = self.plan(paths, limit).await?;
+            if !plan.is_empty() && self.is_source_empty(paths).await? {
+                Output::note(emptying_warning(paths));
             }
             return Ok(Some(plan));
         }
-        if self.excludes.has_doubts() {
-            let mut walk = self.left_over(at, false);
+        if self.excludes.has_ambiguities() {
+            let mut walk = self.extraneous(paths, false);
             while walk.next().await?.is_some() {}
         }
-        if self.is_source_empty(at).await? && self.left_over(at, false).next().await?.is_some() {
-            Output::note(emptying(at));
+        if self.is_source_empty(paths).await? && self.extraneous(paths, false).next().await?.is_some() {
+            Output::note(emptying_warning(paths));
             if stdin().is_terminal() && stderr().is_terminal() && !self.args.yes && !self.args.dry_run {
                 confirm("Delete it all? [y/N]".to_owned()).await?;
             } else {
@@ -106,8 +108,8 @@ impl Run<'_> {
     }
 
     /// Deletes the planned entries or, without a plan, those that a walk finds. Returns their number.
-    pub(super) async fn delete(&self, at: &At, plan: Option<Vec<Deletion>>) -> Result<u64, CliError> {
-        let (mut plan, mut walk) = (plan.map(Vec::into_iter), self.left_over(at, true));
+    pub(super) async fn delete(&self, paths: &SyncPaths, plan: Option<Vec<SyncDeletion>>) -> Result<u64, CliError> {
+        let (mut plan, mut walk) = (plan.map(Vec::into_iter), self.extraneous(paths, true));
         let (mut deleting, mut deleted) = (FuturesUnordered::new(), 0);
         while let Some(deletion) = if let Some(plan) = &mut plan { plan.next() } else { walk.next().await? } {
             deleted += 1;
@@ -125,28 +127,38 @@ impl Run<'_> {
         Ok(deleted)
     }
 
-    fn left_over(&self, at: &At, reports: bool) -> LeftOver<'_> {
-        LeftOver { run: self, trees: Trees::new(self.directory, at.clone(), true, self.args.preserve), reports }
+    fn extraneous(&self, paths: &SyncPaths, reports: bool) -> ExtraneousWalk<'_> {
+        ExtraneousWalk {
+            run: self,
+            trees: SyncWalk::new(self.directory, paths.clone(), true, self.args.preserve),
+            reports,
+        }
     }
 
     /// Lists the deletions, unless they remove more than `limit` files and directories, at any depth.
-    async fn plan(&self, at: &At, limit: u64) -> Result<Vec<Deletion>, CliError> {
-        let (mut walk, mut plan, mut count) = (self.left_over(at, true), Vec::new(), 0_u64);
+    async fn plan(&self, paths: &SyncPaths, limit: u64) -> Result<Vec<SyncDeletion>, CliError> {
+        let (mut walk, mut plan, mut count) = (self.extraneous(paths, true), Vec::new(), 0_u64);
         while let Some(deletion) = walk.next().await? {
-            let is_partial =
-                matches!(deletion.what, What::File { .. }) && deletion.names.last().is_some_and(|it| is_on_its_way(it));
+            let is_partial = matches!(deletion.item, SyncItem::LocalFile { .. })
+                && deletion.names.last().is_some_and(|it| is_partial_name(it));
             count += u64::from(!is_partial);
-            if let Deletion { at: Side::Cluster(place), what: What::Directory, recursive: true, .. } = &deletion {
-                let mut below = Below::new(self.directory, place.clone(), usize::MAX);
+            if let SyncDeletion {
+                location: SyncLocation::Cluster(place),
+                item: SyncItem::Directory,
+                recursive: true,
+                ..
+            } = &deletion
+            {
+                let mut subtree = RemoteTreeWalk::new(self.directory, place.clone(), usize::MAX);
                 while count <= limit
-                    && let Some(stat) = below.next().await
+                    && let Some(stat) = subtree.next().await
                 {
-                    below.follow(&stat?)?;
+                    subtree.descend(&stat?)?;
                     count += 1;
                 }
             }
             if count > limit {
-                let to = shown(&at.to);
+                let to = display_path(&paths.to);
                 return Err(CliError::refused(format!(
                     "more than {limit} files and directories would be deleted in {to}, which --max-delete forbids"
                 ))
@@ -158,10 +170,10 @@ impl Run<'_> {
     }
 
     /// Whether the source has nothing to transfer, like a mount point without its disk, or a newly formatted disk.
-    async fn is_source_empty(&self, at: &At) -> Result<bool, CliError> {
-        let mut entries = at.from.entries(self.directory, self.args.preserve);
+    async fn is_source_empty(&self, paths: &SyncPaths) -> Result<bool, CliError> {
+        let mut entries = paths.from.entries(self.directory, self.args.preserve);
         while let Some(entry) = entries.try_next().await? {
-            let is_ignored = matches!(entry.what, What::Other(_)) || is_on_its_way(&entry.name);
+            let is_ignored = matches!(entry.item, SyncItem::Other(_)) || is_partial_name(&entry.name);
             if !is_ignored && entry.name != "lost+found" && !self.excludes.matches(&entry.name) {
                 return Ok(false);
             }
@@ -169,33 +181,33 @@ impl Run<'_> {
         Ok(true)
     }
 
-    async fn delete_one(&self, deletion: Deletion) -> Result<(), CliError> {
-        let Deletion { names, at, what, recursive } = deletion;
-        let is_directory = matches!(what, What::Directory);
+    async fn delete_one(&self, deletion: SyncDeletion) -> Result<(), CliError> {
+        let SyncDeletion { names, location, item, recursive } = deletion;
+        let is_directory = matches!(item, SyncItem::Directory);
         if !self.args.dry_run {
-            match at {
-                Side::Here(path) => {
+            match location {
+                SyncLocation::Local(path) => {
                     if self.args.preserve && names.len() > 1 {
                         // An earlier run may have made the parent directory read-only.
                         self.modes.open(folder_of(&path), None)?;
                     }
                     blocking(move || {
                         let deleted = if is_directory { fs::remove_dir(&path) } else { fs::remove_file(&path) };
-                        let cannot = format!("cannot delete {}", path.display());
-                        deleted.map_err(|error| CliError::local(cannot, &error))
+                        let context = format!("cannot delete {}", path.display());
+                        deleted.map_err(|error| CliError::local(context, &error))
                     })
                     .await?;
                 }
-                Side::Cluster(place) => {
-                    let file = match &what {
+                SyncLocation::Cluster(place) => {
+                    let file = match &item {
                         // Delete by id, so that a file that has since replaced this one is not deleted.
-                        What::Stored(stat) | What::StoredLink(stat) => {
-                            FileName { file_id: Some(stat.file_id), ..FileName::default() }
+                        SyncItem::RemoteFile(stat) | SyncItem::RemoteLink(stat) => {
+                            FileSelector { file_id: Some(stat.file_id), ..FileSelector::default() }
                         }
                         _ => place.name(),
                     };
                     let (permanently, break_locks, lock_token) = (false, false, None);
-                    let delete = Delete { file, recursive, permanently, break_locks, lock_token };
+                    let delete = DeleteRequest { file, recursive, permanently, break_locks, lock_token };
                     match self.directory.delete(&delete).await.map_err(CliError::from) {
                         // An implicit directory disappears with its last entry.
                         Err(error) if !error.is(Code::NotFound) => return Err(error.about(place)),
@@ -205,11 +217,11 @@ impl Run<'_> {
             }
         }
         let slash = if is_directory { "/" } else { "" };
-        self.tell(Action::Delete, &format!("{}{slash}", names.join("/")), None);
+        self.report_change(SyncAction::Delete, &format!("{}{slash}", names.join("/")), None);
         Ok(())
     }
 }
 
-fn emptying(at: &At) -> String {
-    format!("warning: {} is empty, so --delete empties {}", shown(&at.from), shown(&at.to))
+fn emptying_warning(paths: &SyncPaths) -> String {
+    format!("warning: {} is empty, so --delete empties {}", display_path(&paths.from), display_path(&paths.to))
 }

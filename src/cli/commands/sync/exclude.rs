@@ -3,51 +3,55 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use super::pattern::{Exclude, Glob, components, parse_list};
-use super::side::Side;
-use super::trees::{At, Pair};
+use super::pattern::{ExcludeGlob, ExcludePattern, components, parse_list};
+use super::side::SyncLocation;
+use super::trees::{SyncPair, SyncPaths};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::paths;
-use ringmaster_client::Directory;
+use ringmaster_client::DirectoryClient;
 
 /// Every pattern is tried on every name, so a larger file is a mistake.
 const MAX_LIST_BYTES: u64 = 1 << 20;
 
 /// Reads an `--exclude-from` file; `-` is standard input.
-pub(super) fn read_list(path: &Path) -> Result<Vec<Exclude>, CliError> {
-    let cannot = |error: std::io::Error| CliError::local(format_args!("cannot read {}", path.display()), &error);
+pub(super) fn read_list(path: &Path) -> Result<Vec<ExcludePattern>, CliError> {
+    let read_error = |error: std::io::Error| CliError::local(format_args!("cannot read {}", path.display()), &error);
     let source: Box<dyn std::io::Read> = if path == Path::new("-") {
         Box::new(std::io::stdin())
     } else {
-        Box::new(std::fs::File::open(path).map_err(cannot)?)
+        Box::new(std::fs::File::open(path).map_err(read_error)?)
     };
     let mut bytes = Vec::new();
-    if source.take(MAX_LIST_BYTES + 1).read_to_end(&mut bytes).map_err(cannot)? as u64 > MAX_LIST_BYTES {
+    if source.take(MAX_LIST_BYTES + 1).read_to_end(&mut bytes).map_err(read_error)? as u64 > MAX_LIST_BYTES {
         return Err(CliError::usage(format!("{} is larger than 1 MiB, the limit for exclude files", path.display())));
     }
-    let text = ringmaster_platform::text::decode(&bytes).map_err(cannot)?;
-    parse_list(&text).map_err(|why| CliError::usage(why).about(path.display()))
+    let text = ringmaster_platform::text::decode(&bytes).map_err(read_error)?;
+    parse_list(&text).map_err(|reason| CliError::usage(reason).about(path.display()))
 }
 
-pub(super) struct Excludes {
-    patterns: Vec<Exclude>,
+pub(super) struct ExcludeSet {
+    patterns: Vec<ExcludePattern>,
     /// The destination, if it is local.
     local_root: Option<PathBuf>,
 }
 
-impl Excludes {
+impl ExcludeSet {
     /// Resolves the patterns that spell out the source or the destination, such as absolute paths.
     ///
     /// # Errors
     /// When a pattern leads out of both trees.
-    pub(super) async fn new(mut patterns: Vec<Exclude>, at: &At, directory: &Directory) -> Result<Self, CliError> {
+    pub(super) async fn new(
+        mut patterns: Vec<ExcludePattern>,
+        roots: &SyncPaths,
+        directory: &DirectoryClient,
+    ) -> Result<Self, CliError> {
         for pattern in &mut patterns {
             for spelling in std::mem::take(&mut pattern.spellings) {
-                resolve(pattern, &spelling, at, directory).await?;
+                resolve(pattern, &spelling, roots, directory).await?;
             }
         }
-        let local_root = if let Side::Here(root) = &at.to { Some(root.clone()) } else { None };
+        let local_root = if let SyncLocation::Local(root) = &roots.to { Some(root.clone()) } else { None };
         Ok(Self { patterns, local_root })
     }
 
@@ -55,8 +59,8 @@ impl Excludes {
         self.patterns.is_empty()
     }
 
-    pub(super) fn has_doubts(&self) -> bool {
-        self.patterns.iter().any(|pattern| !pattern.doubts.is_empty())
+    pub(super) fn has_ambiguities(&self) -> bool {
+        self.patterns.iter().any(|pattern| !pattern.ambiguities.is_empty())
     }
 
     /// Whether the entry at this relative path is excluded. The walk never enters an excluded directory.
@@ -65,13 +69,13 @@ impl Excludes {
     }
 
     /// Whether the pair is excluded under the source's spelling, or under that of a local destination.
-    pub(super) fn covers(&self, pair: &Pair) -> bool {
+    pub(super) fn covers(&self, pair: &SyncPair) -> bool {
         if self.is_empty() {
             return false;
         }
         let path = pair.names.join("/");
-        let local = match (&self.local_root, &pair.at.to) {
-            (Some(root), Side::Here(local)) => local.strip_prefix(root).ok().and_then(Path::to_str),
+        let local = match (&self.local_root, &pair.paths.to) {
+            (Some(root), SyncLocation::Local(local)) => local.strip_prefix(root).ok().and_then(Path::to_str),
             _ => None,
         };
         self.matches(&path) || local.is_some_and(|local| local != path && self.matches(local))
@@ -79,10 +83,10 @@ impl Excludes {
 
     /// Returns an error that forbids deleting or overwriting an entry, if another interpretation of a pattern would
     /// exclude it or one of its parents.
-    pub(super) fn doubt(&self, names: &[String]) -> Option<CliError> {
-        self.patterns.iter().filter(|pattern| !pattern.doubts.is_empty()).find_map(|pattern| {
+    pub(super) fn ambiguity_error(&self, names: &[String]) -> Option<CliError> {
+        self.patterns.iter().filter(|pattern| !pattern.ambiguities.is_empty()).find_map(|pattern| {
             let mut paths = (1..=names.len()).map(|end| names[..end].join("/"));
-            let path = paths.find(|path| pattern.doubts.iter().any(|glob| glob.matches(path)))?;
+            let path = paths.find(|path| pattern.ambiguities.iter().any(|glob| glob.matches(path)))?;
             let text = &pattern.text;
             let error = CliError::usage(format!("the pattern {text:?} does not match {path}, but may be meant to"));
             Some(error.hint(
@@ -92,22 +96,28 @@ impl Excludes {
     }
 }
 
-async fn resolve(pattern: &mut Exclude, spelling: &str, at: &At, directory: &Directory) -> Result<(), CliError> {
+async fn resolve(
+    pattern: &mut ExcludePattern,
+    spelling: &str,
+    roots: &SyncPaths,
+    directory: &DirectoryClient,
+) -> Result<(), CliError> {
     let names = components(spelling);
-    let leads_up = names.contains(&"..");
-    let Some(&first) = names.first().filter(|_| names.len() > 1 || leads_up) else { return Ok(()) };
-    let below: Vec<Glob> = [&at.from, &at.to].into_iter().filter_map(|root| below(root, spelling)).collect();
+    let has_parent_ref = names.contains(&"..");
+    let Some(&first) = names.first().filter(|_| names.len() > 1 || has_parent_ref) else { return Ok(()) };
+    let relative: Vec<ExcludeGlob> =
+        [&roots.from, &roots.to].into_iter().filter_map(|root| strip_root(root, spelling)).collect();
     let is_rooted = first == "~" || first.ends_with(':');
     let is_local_path = spelling.starts_with('/') && Path::new(spelling).exists();
-    if below.is_empty() && !leads_up && !is_rooted && !is_local_path {
+    if relative.is_empty() && !has_parent_ref && !is_rooted && !is_local_path {
         return Ok(());
     }
     // If the pattern can match as a path relative to the roots, that interpretation takes precedence.
-    if !leads_up && (at.from.has(directory, first).await? || at.to.has(directory, first).await?) {
-        pattern.doubts.extend(below);
-    } else if !below.is_empty() {
-        pattern.globs.extend(below);
-    } else if leads_up || is_rooted {
+    if !has_parent_ref && (roots.from.has(directory, first).await? || roots.to.has(directory, first).await?) {
+        pattern.ambiguities.extend(relative);
+    } else if !relative.is_empty() {
+        pattern.globs.extend(relative);
+    } else if has_parent_ref || is_rooted {
         return Err(CliError::usage(format!("the pattern {spelling:?} cannot match: it is not below FROM or TO"))
             .hint("write a name, or a path relative to FROM"));
     } else {
@@ -117,10 +127,10 @@ async fn resolve(pattern: &mut Exclude, spelling: &str, at: &At, directory: &Dir
 }
 
 /// The rest of a pattern that starts with a path to `root`.
-fn below(root: &Side, pattern: &str) -> Option<Glob> {
+fn strip_root(root: &SyncLocation, pattern: &str) -> Option<ExcludeGlob> {
     let is_root = |prefix: &str| match root {
-        Side::Here(root) => paths::expand(prefix.into()).is_ok_and(|prefix| is_same_directory(&prefix, root)),
-        Side::Cluster(root) => {
+        SyncLocation::Local(root) => paths::expand(prefix.into()).is_ok_and(|prefix| is_same_directory(&prefix, root)),
+        SyncLocation::Cluster(root) => {
             let path = prefix.split_once(":/").filter(|(owner, _)| !owner.contains('/')).map_or(prefix, |it| it.1);
             components(path) == root.path.components()
         }
@@ -129,7 +139,7 @@ fn below(root: &Side, pattern: &str) -> Option<Glob> {
     let (_, rest) = splits.find(|(prefix, rest)| {
         !components(prefix).is_empty() && !components(rest).contains(&"..") && is_root(prefix)
     })?;
-    Glob::new(rest).ok()
+    ExcludeGlob::new(rest).ok()
 }
 
 /// A destination that does not exist yet is compared by its path.

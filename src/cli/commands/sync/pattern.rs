@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use glob::{MatchOptions, Pattern};
 
-use crate::spelling::composed;
+use crate::name_folding::composed;
 
 /// `*` does not match a slash; `**` does.
 const OPTIONS: MatchOptions =
@@ -14,13 +14,13 @@ const MAX_ALTERNATIVES: usize = 1024;
 
 /// A glob for a name at any depth or, if it has a slash, for a path below the source and the destination.
 #[derive(Clone, Debug)]
-pub(super) struct Glob {
+pub(super) struct ExcludeGlob {
     /// The pattern as typed, and in Unicode normal form C if that differs.
     forms: Vec<Pattern>,
-    of_path: bool,
+    is_path: bool,
 }
 
-impl Glob {
+impl ExcludeGlob {
     pub(super) fn new(text: &str) -> Result<Self, String> {
         let plain = components(text).join("/");
         if plain.is_empty() {
@@ -30,12 +30,12 @@ impl Glob {
         forms.dedup();
         let forms: Result<Vec<Pattern>, _> = forms.iter().map(|form| Pattern::new(form)).collect();
         // A trailing slash, as in `target/`, does not make it a path.
-        Ok(Self { forms: forms.map_err(|error| error.to_string())?, of_path: text.trim_end_matches('/').contains('/') })
+        Ok(Self { forms: forms.map_err(|error| error.to_string())?, is_path: text.trim_end_matches('/').contains('/') })
     }
 
     /// Whether it matches the entry at this relative path itself, as opposed to one of its parents.
     pub(super) fn matches(&self, path: &str) -> bool {
-        let text = if self.of_path { path } else { path.rsplit('/').next().unwrap_or(path) };
+        let text = if self.is_path { path } else { path.rsplit('/').next().unwrap_or(path) };
         let matches = |text: &str| self.forms.iter().any(|form| form.matches_with(text, OPTIONS));
         matches(text) || (!text.is_ascii() && matches(&composed(text)))
     }
@@ -48,17 +48,17 @@ pub(super) fn components(path: &str) -> Vec<&str> {
 
 /// One `--exclude` argument, or one line of an `--exclude-from` file.
 #[derive(Clone, Debug)]
-pub(super) struct Exclude {
+pub(super) struct ExcludePattern {
     pub(super) text: String,
     /// The text itself, and the alternatives of its braces.
     pub(super) spellings: Vec<String>,
-    pub(super) globs: Vec<Glob>,
+    pub(super) globs: Vec<ExcludeGlob>,
     /// Other interpretations that the user may have meant. They exclude nothing, but `sync` refuses to delete or
     /// overwrite entries that match them.
-    pub(super) doubts: Vec<Glob>,
+    pub(super) ambiguities: Vec<ExcludeGlob>,
 }
 
-impl FromStr for Exclude {
+impl FromStr for ExcludePattern {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -69,15 +69,15 @@ impl FromStr for Exclude {
         // A shell loop over a file from Windows leaves a byte order mark and carriage returns.
         let clean = text.trim_start_matches('\u{feff}').trim_end_matches('\r');
         let mut spellings = alternatives(clean)?;
-        let mut globs = spellings.iter().map(|spelling| Glob::new(spelling)).collect::<Result<Vec<_>, _>>()?;
+        let mut globs = spellings.iter().map(|spelling| ExcludeGlob::new(spelling)).collect::<Result<Vec<_>, _>>()?;
         // Names may contain braces and carriage returns too.
         if spellings != [text]
-            && let Ok(literal) = Glob::new(text)
+            && let Ok(literal) = ExcludeGlob::new(text)
         {
             spellings.push(text.to_owned());
             globs.push(literal);
         }
-        Ok(Self { text: text.to_owned(), spellings, globs, doubts: doubts(clean) })
+        Ok(Self { text: text.to_owned(), spellings, globs, ambiguities: ambiguities(clean) })
     }
 }
 
@@ -121,7 +121,7 @@ fn innermost_list(text: &str) -> Option<Vec<usize>> {
 }
 
 /// Returns the meanings of the text in other programs' syntax. In this syntax, all of these characters are literal.
-fn doubts(text: &str) -> Vec<Glob> {
+fn ambiguities(text: &str) -> Vec<ExcludeGlob> {
     let mut readings = vec![
         text.trim().trim_matches(['"', '\'']).to_owned(),
         text.replace('\\', "/"),
@@ -133,14 +133,14 @@ fn doubts(text: &str) -> Vec<Glob> {
         readings.extend(text.split(',').map(|part| part.trim().to_owned()));
     }
     readings.retain(|reading| reading != text && !reading.trim_matches('*').is_empty());
-    readings.iter().filter_map(|reading| Glob::new(reading).ok()).collect()
+    readings.iter().filter_map(|reading| ExcludeGlob::new(reading).ok()).collect()
 }
 
 /// Parses a file with one pattern per line. Empty lines and those that start with `#` or `;` are skipped.
 ///
 /// # Errors
 /// Names the first line that is not a pattern.
-pub(super) fn parse_list(text: &str) -> Result<Vec<Exclude>, String> {
+pub(super) fn parse_list(text: &str) -> Result<Vec<ExcludePattern>, String> {
     let mut patterns = Vec::new();
     let separator = if text.contains('\n') { '\n' } else { '\r' };
     for (line, number) in text.split(separator).zip(1_usize..) {
@@ -154,9 +154,9 @@ pub(super) fn parse_list(text: &str) -> Result<Vec<Exclude>, String> {
             Err("include rules are not supported; start with ? to match that character".to_owned())
         } else {
             // `- PATTERN` is rsync's exclude rule.
-            line.strip_prefix("- ").unwrap_or(line).parse::<Exclude>()
+            line.strip_prefix("- ").unwrap_or(line).parse::<ExcludePattern>()
         };
-        patterns.push(parsed.map_err(|why| format!("line {number}, {line:?}: {why}"))?);
+        patterns.push(parsed.map_err(|reason| format!("line {number}, {line:?}: {reason}"))?);
     }
     Ok(patterns)
 }
@@ -167,13 +167,13 @@ mod tests {
 
     /// Whether the pattern excludes the path, and whether another reading of it would.
     fn verdict(pattern: &str, path: &str) -> (bool, bool) {
-        let exclude: Exclude = pattern.parse().expect(pattern);
-        let any = |globs: &[Glob]| globs.iter().any(|glob| glob.matches(path));
-        (any(&exclude.globs), any(&exclude.doubts))
+        let exclude: ExcludePattern = pattern.parse().expect(pattern);
+        let any = |globs: &[ExcludeGlob]| globs.iter().any(|glob| glob.matches(path));
+        (any(&exclude.globs), any(&exclude.ambiguities))
     }
 
     #[test]
-    fn a_name_matches_anywhere_and_a_path_where_it_is() {
+    fn names_match_at_any_depth_and_paths_are_anchored() {
         for (pattern, path) in [
             ("*.tmp", "a/b.tmp"),
             (".git", "a/.git"),
@@ -205,12 +205,12 @@ mod tests {
     #[test]
     fn refuses_patterns_that_cannot_match() {
         for pattern in ["", "/", ".", "./", "[a", "*.tmp,*.log", "*.tmp *.log", "{a,b}".repeat(11).as_str()] {
-            assert!(pattern.parse::<Exclude>().is_err(), "{pattern}");
+            assert!(pattern.parse::<ExcludePattern>().is_err(), "{pattern}");
         }
     }
 
     #[test]
-    fn the_syntax_of_other_programs_raises_a_doubt() {
+    fn foreign_syntax_is_ambiguous() {
         for (pattern, path) in
             [("a, b", "b"), ("a\\b", "a/b"), ("a\\ b", "a b"), ("'a'", "a"), ("a ", "a"), ("a # b", "a"), ("[^a]", "b")]
         {
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_lists_as_editors_save_them() {
+    fn parses_lists_with_any_line_ending() {
         for text in ["a\nb c", "# x\r\n\r\n  a\u{a0}\r\n; y\r\n- b c\t\r\n", "a\rb c\r"] {
             let patterns: Vec<String> = parse_list(text).expect(text).into_iter().map(|it| it.text).collect();
             assert_eq!(patterns, ["a", "b c"]);

@@ -4,14 +4,14 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::side::Side;
-use super::trees::At;
+use super::side::SyncLocation;
+use super::trees::SyncPaths;
 use crate::table::{counted, human_size};
-use ringmaster_protocol::shown::shown;
+use ringmaster_protocol::escape::escape_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Action {
+pub(super) enum SyncAction {
     Send,
     Fetch,
     Copy,
@@ -20,17 +20,17 @@ pub(super) enum Action {
     Chmod,
 }
 
-impl Action {
+impl SyncAction {
     /// Returns the transfer action for this source and destination.
-    pub(super) const fn between(at: &At) -> Self {
-        match (&at.from, &at.to) {
-            (Side::Here(_), _) => Self::Send,
-            (Side::Cluster(_), Side::Here(_)) => Self::Fetch,
-            (Side::Cluster(_), Side::Cluster(_)) => Self::Copy,
+    pub(super) const fn between(paths: &SyncPaths) -> Self {
+        match (&paths.from, &paths.to) {
+            (SyncLocation::Local(_), _) => Self::Send,
+            (SyncLocation::Cluster(_), SyncLocation::Local(_)) => Self::Fetch,
+            (SyncLocation::Cluster(_), SyncLocation::Cluster(_)) => Self::Copy,
         }
     }
 
-    const fn word(self, dry_run: bool) -> &'static str {
+    const fn verb(self, dry_run: bool) -> &'static str {
         match (self, dry_run) {
             (Self::Send, false) => "sent",
             (Self::Send, true) => "would send",
@@ -50,8 +50,8 @@ impl Action {
 
 /// One change that was made, or would be in a dry run.
 #[derive(Serialize)]
-pub(super) struct Change<'a> {
-    pub(super) action: Action,
+pub(super) struct SyncChange<'a> {
+    pub(super) action: SyncAction,
     /// Relative to the two roots.
     pub(super) path: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,17 +59,17 @@ pub(super) struct Change<'a> {
     pub(super) dry_run: bool,
 }
 
-impl fmt::Display for Change<'_> {
+impl fmt::Display for SyncChange<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{} {}", self.action.word(self.dry_run), shown(self.path))
+        writeln!(f, "{} {}", self.action.verb(self.dry_run), escape_name(self.path))
     }
 }
 
 /// The totals of a run or a dry run.
 #[derive(Serialize)]
-pub(super) struct Summary {
+pub(super) struct SyncSummary {
     /// The direction of the transfers.
-    pub(super) action: Action,
+    pub(super) action: SyncAction,
     files: u64,
     bytes: u64,
     /// Number of files that were already identical.
@@ -79,14 +79,14 @@ pub(super) struct Summary {
     dry_run: bool,
 }
 
-impl Summary {
-    pub(super) const fn new(action: Action, dry_run: bool) -> Self {
+impl SyncSummary {
+    pub(super) const fn new(action: SyncAction, dry_run: bool) -> Self {
         Self { action, files: 0, bytes: 0, same: 0, deleted: 0, dry_run }
     }
 
     /// Counts one file. `transferred` is its size, or `None` if it was unchanged.
-    pub(super) const fn count(&mut self, carried: Option<u64>) {
-        match carried {
+    pub(super) const fn count(&mut self, transferred: Option<u64>) {
+        match transferred {
             Some(bytes) => {
                 self.files += 1;
                 self.bytes += bytes;
@@ -96,17 +96,17 @@ impl Summary {
     }
 }
 
-impl fmt::Display for Summary {
+impl fmt::Display for SyncSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = |action: Action| action.word(self.dry_run);
+        let verb = |action: SyncAction| action.verb(self.dry_run);
         let Self { files, same, deleted, .. } = self;
         writeln!(
             f,
             "{} {} ({}), {same} unchanged, {} {deleted}",
-            word(self.action),
+            verb(self.action),
             counted(*files, "file", "files"),
             human_size(self.bytes),
-            word(Action::Delete)
+            verb(SyncAction::Delete)
         )
     }
 }

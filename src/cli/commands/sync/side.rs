@@ -8,27 +8,27 @@ use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 
 use crate::commands::get::blocking;
 use crate::error::CliError;
+use crate::name_folding::exists;
 use crate::paths;
 use crate::preserve::{self, MODE_BITS, kind_of, mode_of};
-use crate::remote::{Place, Remote};
-use crate::spelling::exists;
-use crate::walk::{self, Listed};
-use ringmaster_client::Directory;
+use crate::remote::{RemoteArg, RemotePath};
+use crate::walk::{self, LocalDirEntry};
+use ringmaster_client::DirectoryClient;
 use ringmaster_domain::WallTime;
-use ringmaster_platform::local::{Kind as LocalKind, modified_ms};
+use ringmaster_platform::local::{LocalFileKind as LocalKind, modified_ms};
 use ringmaster_platform::shell::quote;
-use ringmaster_protocol::api::Stat;
-use ringmaster_protocol::fs::Posix;
+use ringmaster_protocol::api::EntryInfo;
+use ringmaster_protocol::fs::PosixInfo;
 use ringmaster_protocol::problem::Code;
 
 /// The FROM or TO argument. A path with a colon before its first slash is remote, as with scp.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Named {
-    Here(PathBuf),
-    Cluster(Remote),
+pub(crate) enum SyncOperand {
+    Local(PathBuf),
+    Cluster(RemoteArg),
 }
 
-impl FromStr for Named {
+impl FromStr for SyncOperand {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -43,7 +43,7 @@ impl FromStr for Named {
         }
         let first = text.split('/').next().unwrap_or_default();
         if !first.contains(':') {
-            return paths::expand(text.into()).map(Self::Here);
+            return paths::expand(text.into()).map(Self::Local);
         }
         if first.starts_with("id:") || (first.ends_with(':') && text.contains('/')) {
             return text.parse().map(Self::Cluster);
@@ -54,32 +54,32 @@ impl FromStr for Named {
 
 /// A local or remote path on one side of a sync.
 #[derive(Clone, Debug)]
-pub(super) enum Side {
-    Here(PathBuf),
-    Cluster(Place),
+pub(super) enum SyncLocation {
+    Local(PathBuf),
+    Cluster(RemotePath),
 }
 
 /// A directory entry on one side.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct SyncEntry {
     pub(super) name: String,
-    pub(super) what: What,
+    pub(super) item: SyncItem,
     /// Only with `--preserve`.
     pub(super) mode: Option<u32>,
 }
 
 #[derive(Debug)]
-pub(super) enum What {
+pub(super) enum SyncItem {
     Directory,
-    File {
+    LocalFile {
         size: u64,
         modified: Option<WallTime>,
     },
-    Stored(Box<Stat>),
+    RemoteFile(Box<EntryInfo>),
     /// Only with `--preserve`.
-    Link,
+    LocalLink,
     /// Only with `--preserve`.
-    StoredLink(Box<Stat>),
+    RemoteLink(Box<EntryInfo>),
     /// A device, a pipe, a socket, or a link that is not preserved.
     Other(LocalKind),
     /// An entry that cannot be read, or whose name cannot be stored. The error counts unless the entry is excluded.
@@ -87,18 +87,18 @@ pub(super) enum What {
 }
 
 /// A directory's entries, in the order of their names' bytes.
-pub(super) type Entries = stream::BoxStream<'static, Result<Entry, CliError>>;
+pub(super) type SyncEntryStream = stream::BoxStream<'static, Result<SyncEntry, CliError>>;
 
-impl Side {
+impl SyncLocation {
     /// Lists this directory. A remote listing holds one page in memory, and a local listing all names.
-    pub(super) fn entries(&self, directory: &Directory, preserves: bool) -> Entries {
+    pub(super) fn entries(&self, directory: &DirectoryClient, preserves: bool) -> SyncEntryStream {
         match self {
-            Self::Here(folder) => of_folder(folder.clone(), preserves).boxed(),
+            Self::Local(folder) => local_entries(folder.clone(), preserves).boxed(),
             Self::Cluster(place) => {
                 let shown = place.clone();
                 let listing = directory.list_with_posix(&place.name()).map(move |listed| {
                     let (stat, posix) = listed.map_err(|error| CliError::from(error).about(&shown))?;
-                    stored(stat, posix.filter(|_| preserves))
+                    remote_entry(stat, posix.filter(|_| preserves))
                 });
                 listing.boxed()
             }
@@ -108,28 +108,28 @@ impl Side {
     /// The target, if this is a link.
     pub(super) async fn link_target(
         &self,
-        directory: &Directory,
-        what: Option<&What>,
+        directory: &DirectoryClient,
+        item: Option<&SyncItem>,
     ) -> Result<Option<String>, CliError> {
-        match (self, what) {
-            (Self::Here(path), Some(What::Link)) => preserve::local::link_target(path).map(Some),
-            (_, Some(What::StoredLink(stat))) => preserve::stored::link_target(directory, stat).await.map(Some),
+        match (self, item) {
+            (Self::Local(path), Some(SyncItem::LocalLink)) => preserve::local::link_target(path).map(Some),
+            (_, Some(SyncItem::RemoteLink(stat))) => preserve::stored::link_target(directory, stat).await.map(Some),
             _ => Ok(None),
         }
     }
 
     /// The mode of a directory that the user has named, perhaps through a link.
-    pub(super) async fn root_mode(&self, directory: &Directory) -> Result<Option<u32>, CliError> {
+    pub(super) async fn root_mode(&self, directory: &DirectoryClient) -> Result<Option<u32>, CliError> {
         match self {
-            Self::Here(folder) => preserve::local::mode(&folder.join(".")).map(Some),
+            Self::Local(folder) => preserve::local::mode(&folder.join(".")).map(Some),
             Self::Cluster(place) => Ok(mode_of(directory.stat_posix(&place.name()).await?)),
         }
     }
 
     /// Whether this directory has an entry of that name.
-    pub(super) async fn has(&self, directory: &Directory, name: &str) -> Result<bool, CliError> {
+    pub(super) async fn has(&self, directory: &DirectoryClient, name: &str) -> Result<bool, CliError> {
         match self.join(name) {
-            Ok(Self::Here(path)) => Ok(exists(&path).await),
+            Ok(Self::Local(path)) => Ok(exists(&path).await),
             Ok(Self::Cluster(place)) => match directory.stat(&place.name()).await.map_err(CliError::from) {
                 Err(error) if error.is(Code::NotFound) => Ok(false),
                 found => found.map(|_| true),
@@ -140,41 +140,44 @@ impl Side {
 
     pub(super) fn join(&self, name: &str) -> Result<Self, CliError> {
         match self {
-            Self::Here(folder) => Ok(Self::Here(folder.join(name))),
+            Self::Local(folder) => Ok(Self::Local(folder.join(name))),
             Self::Cluster(place) => Ok(Self::Cluster(place.join([name])?)),
         }
     }
 }
 
-fn of_folder(folder: PathBuf, preserves: bool) -> impl Stream<Item = Result<Entry, CliError>> {
-    let reading = blocking(move || walk::listed(&folder));
+fn local_entries(folder: PathBuf, preserves: bool) -> impl Stream<Item = Result<SyncEntry, CliError>> {
+    let reading = blocking(move || walk::list(&folder));
     let listed = stream::once(reading).map_ok(|listed| stream::iter(listed).map(Ok::<_, CliError>)).try_flatten();
-    listed.map_ok(move |Listed { name, metadata }| {
+    listed.map_ok(move |LocalDirEntry { name, metadata }| {
         let metadata = match metadata {
             Ok(metadata) => metadata,
-            Err(error) => return Entry { name, what: What::Invalid(error), mode: None },
+            Err(error) => return SyncEntry { name, item: SyncItem::Invalid(error), mode: None },
         };
-        let what = match LocalKind::of(metadata.file_type()) {
-            LocalKind::Directory => What::Directory,
-            LocalKind::File => What::File { size: metadata.len(), modified: modified_ms(&metadata).map(WallTime) },
-            LocalKind::Link if preserves => What::Link,
-            kind => What::Other(kind),
+        let item = match LocalKind::of(metadata.file_type()) {
+            LocalKind::Directory => SyncItem::Directory,
+            LocalKind::File => {
+                SyncItem::LocalFile { size: metadata.len(), modified: modified_ms(&metadata).map(WallTime) }
+            }
+            LocalKind::Link if preserves => SyncItem::LocalLink,
+            kind => SyncItem::Other(kind),
         };
-        Entry { name, what, mode: preserves.then(|| metadata.mode() & MODE_BITS) }
+        SyncEntry { name, item, mode: preserves.then(|| metadata.mode() & MODE_BITS) }
     })
 }
 
-fn stored(stat: Stat, posix: Option<Posix>) -> Result<Entry, CliError> {
-    let place = Place::of(&stat)?;
-    let name =
-        place.last().ok_or_else(|| CliError::refused("the server listed the root as an entry: try another node"))?;
-    let what = match kind_of(&stat, posix) {
-        LocalKind::Directory => What::Directory,
-        LocalKind::File => What::Stored(Box::new(stat)),
-        LocalKind::Link => What::StoredLink(Box::new(stat)),
-        kind => What::Other(kind),
+fn remote_entry(stat: EntryInfo, posix: Option<PosixInfo>) -> Result<SyncEntry, CliError> {
+    let place = RemotePath::from_stat(&stat)?;
+    let name = place
+        .file_name()
+        .ok_or_else(|| CliError::refused("the server listed the root as an entry: try another node"))?;
+    let item = match kind_of(&stat, posix) {
+        LocalKind::Directory => SyncItem::Directory,
+        LocalKind::File => SyncItem::RemoteFile(Box::new(stat)),
+        LocalKind::Link => SyncItem::RemoteLink(Box::new(stat)),
+        kind => SyncItem::Other(kind),
     };
-    Ok(Entry { name: name.to_owned(), what, mode: mode_of(posix) })
+    Ok(SyncEntry { name: name.to_owned(), item, mode: mode_of(posix) })
 }
 
 #[cfg(test)]
@@ -182,15 +185,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_the_cluster_has_a_colon_before_its_first_slash() {
+    fn colon_before_first_slash_means_remote() {
         for text in ["photos", "/photos", "./id:7", "./ann:/photos", "a/b:c", "."] {
-            assert_eq!(text.parse(), Ok(Named::Here(text.into())), "{text}");
+            assert_eq!(text.parse(), Ok(SyncOperand::Local(text.into())), "{text}");
         }
         for text in [":/", ":/photos", "ann:/photos", "id:7"] {
-            assert_eq!(text.parse(), Ok(Named::Cluster(text.parse().expect("a place"))), "{text}");
+            assert_eq!(text.parse(), Ok(SyncOperand::Cluster(text.parse().expect("a place"))), "{text}");
         }
         for text in ["", "~", "~/", ":", "ann:", "ann:photos", "a:b/c", ":photos", "id:x", ":/a/../b"] {
-            assert!(text.parse::<Named>().is_err(), "{text}");
+            assert!(text.parse::<SyncOperand>().is_err(), "{text}");
         }
     }
 }

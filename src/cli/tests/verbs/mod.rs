@@ -15,7 +15,7 @@ fn descendants(path: &str, command: &Command) -> Vec<(String, Command)> {
     found
 }
 
-fn answers_to(command: &Command, verb: &str) -> bool {
+fn has_name_or_alias(command: &Command, verb: &str) -> bool {
     command.get_name_and_visible_aliases().contains(&verb)
 }
 
@@ -32,15 +32,15 @@ fn every_command_accepts_the_usual_verbs() {
     for (path, command) in descendants("ringmaster", &root) {
         let is_top_level = path.split(' ').count() == 2;
         for (verbs, expected) in synonyms.iter().filter(|(_, expected)| !is_top_level || *expected != ["show"]) {
-            if verbs.iter().any(|verb| answers_to(&command, verb)) {
-                let lacking = expected.iter().filter(|verb| !answers_to(&command, verb));
+            if verbs.iter().any(|verb| has_name_or_alias(&command, verb)) {
+                let lacking = expected.iter().filter(|verb| !has_name_or_alias(&command, verb));
                 missing.extend(lacking.map(|verb| format!("{path}: {verb}")));
             }
         }
     }
     // `link` and `shares` take a path, so they recognize their verbs themselves.
     for noun in "users groups trash uploads sessions locks audit profiles key invite prop".split(' ') {
-        if !root.find_subcommand(noun).expect(noun).get_subcommands().any(|child| answers_to(child, "list")) {
+        if !root.find_subcommand(noun).expect(noun).get_subcommands().any(|child| has_name_or_alias(child, "list")) {
             missing.push(format!("ringmaster {noun}: list"));
         }
     }

@@ -14,125 +14,126 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::response::{Receiver, failure, meaning, parse_json};
-use super::{ANSWER_TIMEOUT, BlobError, HttpBlobs, OpenCopy, ServerAddress, StoredCopy, from_receipt};
+use super::response::{ExpectedFileServer, error_from_code, error_from_response, parse_json};
+use super::{BlobError, HttpBlobs, OpenCopy, RESPONSE_TIMEOUT, ServerAddress, StoredCopy, from_receipt};
 use ringmaster_platform::task;
 use ringmaster_protocol::api::REQUEST_ID;
 use ringmaster_protocol::batch::{
-    self, BatchAnswer, BatchDeleted, BatchFailure, BatchRead, BatchedCopy, ENOUGH_BYTES, MAX_COPIES, Part, REQUEST_IDS,
+    self, BatchDeleteResponse, BatchFailure, BatchReadRange, BatchReadResponse, BatchWriteResponse, BatchedCopy,
+    MAX_COPIES, REQUEST_IDS, TARGET_BYTES,
 };
-use ringmaster_protocol::blob::Receipt;
-use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::blob::BlobReceipt;
+use ringmaster_protocol::capability::CapabilityMethod;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::safe_mode::{LOG_POSITION, LogPosition, OWN_COPIES};
-use ringmaster_trust::{Identity, Post};
+use ringmaster_trust::{MemberIdentity, PostRequest};
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId};
 
 /// Concurrent calls per server for reads, and likewise for deletions.
-const UNDER_WAY: usize = 2;
+const MAX_CALLS_IN_FLIGHT: usize = 2;
 /// Concurrent write calls per server. The next batch accumulates while the server syncs; a second call would halve the
 /// batches and double the per-call cost.
-const BRINGING: usize = 1;
+const MAX_PUTS_IN_FLIGHT: usize = 1;
 /// After waiting this long, a caller starts one extra call on another connection, in case the current ones are dead. An
 /// estimate: a spinning disk has synced by then.
 const OVERTAKE_AFTER: Duration = Duration::from_millis(250);
 /// Maximum concurrent calls of all three kinds to one server.
-pub(super) const CONNECTIONS: usize = (BRINGING + 1) + 2 * (UNDER_WAY + 1);
+pub(super) const CONNECTIONS: usize = (MAX_PUTS_IN_FLIGHT + 1) + 2 * (MAX_CALLS_IN_FLIGHT + 1);
 
-type Answer<A> = Result<A, BlobError>;
+type BlobResult<A> = Result<A, BlobError>;
 
-pub(super) struct Deletion {
+pub(super) struct CopyDeletion {
     pub(super) copy: (BlobId, CopyId),
     /// The log position at which the copy is garbage; `None` if this node is rolling back its own write.
     pub(super) position: Option<LogPosition>,
 }
 
 /// Per-server queues of items `T` with results `A`. Clones share the queues.
-pub(super) struct Batches<T, A> {
-    queues: Arc<Mutex<HashMap<ServerAddress, Queue<T, A>>>>,
+pub(super) struct BatchQueues<T, A> {
+    queues: Arc<Mutex<HashMap<ServerAddress, ServerBatchQueue<T, A>>>>,
     /// Limit on concurrent calls per server.
-    at_once: usize,
+    max_in_flight: usize,
 }
 
-impl<T, A> Clone for Batches<T, A> {
+impl<T, A> Clone for BatchQueues<T, A> {
     fn clone(&self) -> Self {
-        Self { queues: Arc::clone(&self.queues), at_once: self.at_once }
+        Self { queues: Arc::clone(&self.queues), max_in_flight: self.max_in_flight }
     }
 }
 
-struct Queue<T, A> {
-    waiting: VecDeque<Waiting<T, A>>,
-    under_way: usize,
+struct ServerBatchQueue<T, A> {
+    waiting: VecDeque<QueuedBatchItem<T, A>>,
+    in_flight: usize,
 }
 
 /// An item waiting for a batch. Its caller waits too, which bounds the queue.
-struct Waiting<T, A> {
-    what: T,
+struct QueuedBatchItem<T, A> {
+    item: T,
     bytes: u64,
     /// The id of the request that submitted the item.
     request_id: Option<Arc<str>>,
-    answer: oneshot::Sender<Answer<A>>,
+    reply: oneshot::Sender<BlobResult<A>>,
 }
 
 /// The items of one call and the channels for their results.
-struct Taken<T, A> {
-    what: Vec<T>,
+struct OutgoingBatch<T, A> {
+    items: Vec<T>,
     /// The value of the [`REQUEST_IDS`] header.
     request_ids: String,
-    answers: Vec<oneshot::Sender<Answer<A>>>,
+    replies: Vec<oneshot::Sender<BlobResult<A>>>,
 }
 
 /// A permit for one call in flight to a server.
-struct Place<T, A> {
-    batches: Batches<T, A>,
+struct BatchCallSlot<T, A> {
+    batches: BatchQueues<T, A>,
     to: ServerAddress,
-    has_ended: bool,
+    is_released: bool,
 }
 
-impl<T, A> Place<T, A> {
+impl<T, A> BatchCallSlot<T, A> {
     /// Dequeues the next batch, skipping cancelled items. If none are left, releases the slot under the same lock, so
     /// that a later item finds the slot free.
-    fn take(&mut self) -> Option<Taken<T, A>> {
+    fn take(&mut self) -> Option<OutgoingBatch<T, A>> {
         let batches = self.batches.clone();
         let mut queues = batches.queues();
         let queue = queues.get_mut(&self.to)?;
         let (mut taken, mut sum) = (Vec::new(), 0);
         let max_copies = tuned("copies in a batch", MAX_COPIES as u64, 1..=8) as usize;
-        let enough_bytes = tuned("bytes in a batch", ENOUGH_BYTES, 1024..=65_536);
+        let enough_bytes = tuned("bytes in a batch", TARGET_BYTES, 1024..=65_536);
         while taken.len() < max_copies && sum < enough_bytes {
             let Some(next) = queue.waiting.pop_front() else { break };
-            if !next.answer.is_closed() {
+            if !next.reply.is_closed() {
                 sum += next.bytes;
                 taken.push(next);
             }
         }
         if taken.is_empty() {
-            self.end(&mut queues);
+            self.release(&mut queues);
             return None;
         }
-        let ids: Vec<&str> = taken.iter().map(|one| one.request_id.as_deref().unwrap_or_default()).collect();
+        let ids: Vec<&str> = taken.iter().map(|entry| entry.request_id.as_deref().unwrap_or_default()).collect();
         let request_ids = ids.join(",");
-        let (what, answers) = taken.into_iter().map(|one| (one.what, one.answer)).unzip();
-        Some(Taken { what, request_ids, answers })
+        let (items, replies) = taken.into_iter().map(|entry| (entry.item, entry.reply)).unzip();
+        Some(OutgoingBatch { items, request_ids, replies })
     }
 
     /// Releases the slot if an overtaking call has exceeded the limit. Returns whether the slot is released.
-    fn gives_way(&mut self) -> bool {
+    fn release_if_surplus(&mut self) -> bool {
         let batches = self.batches.clone();
         let mut queues = batches.queues();
-        if queues.get(&self.to).is_some_and(|queue| queue.under_way > batches.at_once) {
-            self.end(&mut queues);
+        if queues.get(&self.to).is_some_and(|queue| queue.in_flight > batches.max_in_flight) {
+            self.release(&mut queues);
         }
-        self.has_ended
+        self.is_released
     }
 
-    fn end(&mut self, queues: &mut HashMap<ServerAddress, Queue<T, A>>) {
-        if !std::mem::replace(&mut self.has_ended, true)
+    fn release(&mut self, queues: &mut HashMap<ServerAddress, ServerBatchQueue<T, A>>) {
+        if !std::mem::replace(&mut self.is_released, true)
             && let Some(queue) = queues.get_mut(&self.to)
         {
-            queue.under_way -= 1;
-            if queue.under_way == 0 {
+            queue.in_flight -= 1;
+            if queue.in_flight == 0 {
                 // Items remain only if a call was interrupted. Dropping them reports that to their callers.
                 queues.remove(&self.to);
             }
@@ -140,47 +141,47 @@ impl<T, A> Place<T, A> {
     }
 
     /// Sends batches until the queue is empty.
-    async fn work(mut self, call: impl AsyncFn(&ServerAddress, &[T], String) -> Result<Vec<Answer<A>>, BlobError>) {
+    async fn work(mut self, call: impl AsyncFn(&ServerAddress, &[T], String) -> Result<Vec<BlobResult<A>>, BlobError>) {
         loop {
             // Requests arrive in bursts. Yield so that those already received join this batch.
             tokio::task::yield_now().await;
-            let Some(Taken { what, request_ids, answers }) = self.take() else { return };
-            let begun = Instant::now();
-            let mut outcomes = call(&self.to, &what, request_ids).await.map(Vec::into_iter);
-            for answer in answers {
+            let Some(OutgoingBatch { items, request_ids, replies }) = self.take() else { return };
+            let started = Instant::now();
+            let mut outcomes = call(&self.to, &items, request_ids).await.map(Vec::into_iter);
+            for reply in replies {
                 let outcome = match &mut outcomes {
-                    Ok(outcomes) => outcomes.next().unwrap_or_else(|| Err(cut_short(&self.to))),
+                    Ok(outcomes) => outcomes.next().unwrap_or_else(|| Err(interrupted(&self.to))),
                     Err(error) => Err(error.clone()),
                 };
                 // The caller may have cancelled.
-                drop(answer.send(outcome));
+                drop(reply.send(outcome));
             }
-            if begun.elapsed() >= OVERTAKE_AFTER && self.gives_way() {
+            if started.elapsed() >= OVERTAKE_AFTER && self.release_if_surplus() {
                 return;
             }
         }
     }
 }
 
-impl<T, A> Drop for Place<T, A> {
+impl<T, A> Drop for BatchCallSlot<T, A> {
     fn drop(&mut self) {
-        if !self.has_ended {
+        if !self.is_released {
             let batches = self.batches.clone();
-            self.end(&mut batches.queues());
+            self.release(&mut batches.queues());
         }
     }
 }
 
-impl<T, A> Batches<T, A> {
-    pub(super) fn asking() -> Self {
-        Self { queues: Arc::default(), at_once: UNDER_WAY }
+impl<T, A> BatchQueues<T, A> {
+    pub(super) fn for_reads_or_deletes() -> Self {
+        Self { queues: Arc::default(), max_in_flight: MAX_CALLS_IN_FLIGHT }
     }
 
-    pub(super) fn bringing() -> Self {
-        Self { queues: Arc::default(), at_once: BRINGING }
+    pub(super) fn for_puts() -> Self {
+        Self { queues: Arc::default(), max_in_flight: MAX_PUTS_IN_FLIGHT }
     }
 
-    fn queues(&self) -> MutexGuard<'_, HashMap<ServerAddress, Queue<T, A>>> {
+    fn queues(&self) -> MutexGuard<'_, HashMap<ServerAddress, ServerBatchQueue<T, A>>> {
         self.queues.lock()
     }
 
@@ -189,65 +190,71 @@ impl<T, A> Batches<T, A> {
     async fn submit<W: Future<Output = ()> + Send + 'static>(
         &self,
         to: &ServerAddress,
-        (what, bytes): (T, u64),
+        (item, bytes): (T, u64),
         request_id: Option<Arc<str>>,
-        work: impl Fn(Place<T, A>) -> W,
-    ) -> Answer<A> {
-        let (answer, mut answered) = oneshot::channel();
-        let mut place = self.add(to, Waiting { what, bytes, request_id, answer });
+        work: impl Fn(BatchCallSlot<T, A>) -> W,
+    ) -> BlobResult<A> {
+        let (reply, mut receiver) = oneshot::channel();
+        let mut slot = self.add(to, QueuedBatchItem { item, bytes, request_id, reply });
         loop {
-            if let Some(place) = place {
-                task::spawn(work(place));
+            if let Some(slot) = slot {
+                task::spawn(work(slot));
             }
-            if let Ok(answer) = tokio::time::timeout(OVERTAKE_AFTER, &mut answered).await {
-                return answer.unwrap_or_else(|_| Err(cut_short(to)));
+            if let Ok(reply) = tokio::time::timeout(OVERTAKE_AFTER, &mut receiver).await {
+                return reply.unwrap_or_else(|_| Err(interrupted(to)));
             }
-            place = self.queues().get_mut(to).and_then(|queue| self.place(to, queue, self.at_once + 1));
+            slot = self.queues().get_mut(to).and_then(|queue| self.try_acquire_slot(to, queue, self.max_in_flight + 1));
         }
     }
 
     /// Queues an item and returns a slot if a call can start now.
-    fn add(&self, to: &ServerAddress, waiting: Waiting<T, A>) -> Option<Place<T, A>> {
+    fn add(&self, to: &ServerAddress, waiting: QueuedBatchItem<T, A>) -> Option<BatchCallSlot<T, A>> {
         let mut queues = self.queues();
-        let queue = queues.entry(to.clone()).or_insert_with(|| Queue { waiting: VecDeque::new(), under_way: 0 });
+        let queue =
+            queues.entry(to.clone()).or_insert_with(|| ServerBatchQueue { waiting: VecDeque::new(), in_flight: 0 });
         queue.waiting.push_back(waiting);
-        self.place(to, queue, self.at_once)
+        self.try_acquire_slot(to, queue, self.max_in_flight)
     }
 
-    fn place(&self, to: &ServerAddress, queue: &mut Queue<T, A>, at_once: usize) -> Option<Place<T, A>> {
-        let begins = queue.under_way < at_once && !queue.waiting.is_empty();
-        queue.under_way += usize::from(begins);
-        begins.then(|| Place { batches: self.clone(), to: to.clone(), has_ended: false })
+    fn try_acquire_slot(
+        &self,
+        to: &ServerAddress,
+        queue: &mut ServerBatchQueue<T, A>,
+        max_in_flight: usize,
+    ) -> Option<BatchCallSlot<T, A>> {
+        let can_start = queue.in_flight < max_in_flight && !queue.waiting.is_empty();
+        queue.in_flight += usize::from(can_start);
+        can_start.then(|| BatchCallSlot { batches: self.clone(), to: to.clone(), is_released: false })
     }
 }
 
-fn cut_short(at: &ServerAddress) -> BlobError {
+fn interrupted(at: &ServerAddress) -> BlobError {
     BlobError::Unreachable { server_id: at.server_id, cause: "the request was interrupted".to_owned() }
 }
 
 impl HttpBlobs {
-    pub(super) async fn do_put_small(self, to: ServerAddress, copy: BatchedCopy) -> Answer<StoredCopy> {
-        let work = |place: Place<_, _>| {
+    pub(super) async fn do_put_small(self, to: ServerAddress, copy: BatchedCopy) -> BlobResult<StoredCopy> {
+        let work = |slot: BatchCallSlot<_, _>| {
             let this = self.clone();
-            place.work(async move |to: &ServerAddress, copies: &[_], ids| this.put_batch(to, copies, ids).await)
+            slot.work(async move |to: &ServerAddress, copies: &[_], ids| this.put_batch(to, copies, ids).await)
         };
         let bytes = copy.bytes.len() as u64;
         self.puts.submit(&to, (copy, bytes), self.request_id.clone(), work).await
     }
 
     /// Returns `None` if the range must be requested in a call of its own.
-    pub(super) async fn do_get_small(self, from: ServerAddress, part: Part) -> Answer<Option<OpenCopy>> {
-        let work = |place: Place<_, _>| {
+    pub(super) async fn do_get_small(self, from: ServerAddress, part: BatchReadRange) -> BlobResult<Option<OpenCopy>> {
+        let work = |slot: BatchCallSlot<_, _>| {
             let this = self.clone();
-            place.work(async move |from: &ServerAddress, parts: &[_], ids| this.get_batch(from, parts, ids).await)
+            slot.work(async move |from: &ServerAddress, parts: &[_], ids| this.get_batch(from, parts, ids).await)
         };
         self.gets.submit(&from, (part, part.end - part.start), self.request_id.clone(), work).await
     }
 
-    pub(super) async fn do_delete(self, at: ServerAddress, deletion: Deletion) -> Answer<()> {
-        let work = |place: Place<_, _>| {
+    pub(super) async fn do_delete(self, at: ServerAddress, deletion: CopyDeletion) -> BlobResult<()> {
+        let work = |slot: BatchCallSlot<_, _>| {
             let this = self.clone();
-            place.work(async move |at: &ServerAddress, copies: &[_], ids| this.delete_batch(at, copies, ids).await)
+            slot.work(async move |at: &ServerAddress, copies: &[_], ids| this.delete_batch(at, copies, ids).await)
         };
         self.deletions.submit(&at, (deletion, 0), self.request_id.clone(), work).await
     }
@@ -258,15 +265,17 @@ impl HttpBlobs {
         to: &ServerAddress,
         copies: &[BatchedCopy],
         request_ids: String,
-    ) -> Result<Vec<Answer<StoredCopy>>, BlobError> {
+    ) -> Result<Vec<BlobResult<StoredCopy>>, BlobError> {
         let body = batch::write(copies);
-        let response = self.post_batch(to, Method::PutBatch, "/blobs", request_ids, None, body).await?;
-        let BatchAnswer { cluster_id, server_id, epoch, copies: outcomes } = parse_json(to.server_id, &response)?;
-        let receiver = Receiver::new(self.cluster(to)?, to);
-        let outcome = |(copy, outcome): (&BatchedCopy, Result<batch::Stored, BatchFailure>)| {
-            let batch::Stored { copy_id, size, sha256 } = outcome.map_err(|failed| failed_at(to, failed))?;
-            let receipt = Receipt { cluster_id, server_id, epoch, copy_id, size, sha256 };
-            receiver.verify_receipt(&receipt, copy.copy_id)?;
+        let response = self.post_batch(to, CapabilityMethod::PutBatch, "/blobs", request_ids, None, body).await?;
+        let BatchWriteResponse { cluster_id, server_id, epoch, copies: outcomes } =
+            parse_json(to.server_id, &response)?;
+        let expected = ExpectedFileServer::new(self.cluster(to)?, to);
+        let outcome = |(copy, outcome): (&BatchedCopy, Result<batch::BatchCopyReceipt, BatchFailure>)| {
+            let batch::BatchCopyReceipt { copy_id, size, sha256 } =
+                outcome.map_err(|failed| batch_error(to, failed))?;
+            let receipt = BlobReceipt { cluster_id, server_id, epoch, copy_id, size, sha256 };
+            expected.verify_receipt(&receipt, copy.copy_id)?;
             Ok(from_receipt(&receipt))
         };
         Ok(copies.iter().zip(outcomes).map(outcome).collect())
@@ -276,22 +285,23 @@ impl HttpBlobs {
     async fn get_batch(
         &self,
         from: &ServerAddress,
-        parts: &[Part],
+        parts: &[BatchReadRange],
         request_ids: String,
-    ) -> Result<Vec<Answer<Option<OpenCopy>>>, BlobError> {
-        let receiver = Receiver::new(self.cluster(from)?, from);
+    ) -> Result<Vec<BlobResult<Option<OpenCopy>>>, BlobError> {
+        let expected = ExpectedFileServer::new(self.cluster(from)?, from);
         let body = batch::write_parts(parts);
-        let response = self.post_batch(from, Method::GetBatch, "/blobs/read", request_ids, None, body).await?;
+        let response =
+            self.post_batch(from, CapabilityMethod::GetBatch, "/blobs/read", request_ids, None, body).await?;
         let (head, mut bytes) =
-            batch::read_answer(response).ok_or_else(|| receiver.nonsense("its response is malformed"))?;
-        let BatchRead { cluster_id, server_id, parts: outcomes, digests } = head;
+            batch::read_response(response).ok_or_else(|| expected.invalid_response("its response is malformed"))?;
+        let BatchReadResponse { cluster_id, server_id, parts: outcomes, digests } = head;
         let mut digests = digests.into_iter();
-        receiver.verify_identity(cluster_id, server_id)?;
-        let outcome = |(part, outcome): (&Part, Result<Option<u64>, BatchFailure>)| {
-            let Some(length) = outcome.map_err(|failed| failed_at(from, failed))? else { return Ok(None) };
+        expected.verify_identity(cluster_id, server_id)?;
+        let outcome = |(part, outcome): (&BatchReadRange, Result<Option<u64>, BatchFailure>)| {
+            let Some(length) = outcome.map_err(|failed| batch_error(from, failed))? else { return Ok(None) };
             let sha256 = digests.next();
             if length != part.end - part.start || length > bytes.len() as u64 {
-                return Err(receiver.nonsense("it sent different data than requested"));
+                return Err(expected.invalid_response("it sent different data than requested"));
             }
             Ok(Some(OpenCopy { sha256, body: stream::iter([Ok(bytes.split_to(length as usize))]).boxed() }))
         };
@@ -302,22 +312,23 @@ impl HttpBlobs {
     async fn delete_batch(
         &self,
         at: &ServerAddress,
-        deletions: &[Deletion],
+        deletions: &[CopyDeletion],
         request_ids: String,
-    ) -> Result<Vec<Answer<()>>, BlobError> {
+    ) -> Result<Vec<BlobResult<()>>, BlobError> {
         let body = batch::write_deletions(&deletions.iter().map(|deletion| deletion.copy).collect::<Vec<_>>());
         let oldest = deletions.iter().filter_map(|deletion| deletion.position).min();
         let header = Some((LOG_POSITION, oldest.map_or_else(|| OWN_COPIES.to_owned(), LogPosition::to_header)));
-        let response = self.post_batch(at, Method::DeleteBatch, "/blobs/delete", request_ids, header, body).await?;
-        let BatchDeleted { cluster_id, server_id, copies } = parse_json(at.server_id, &response)?;
-        Receiver::new(self.cluster(at)?, at).verify_identity(cluster_id, server_id)?;
-        Ok(copies.into_iter().map(|outcome| outcome.map_err(|failed| failed_at(at, failed))).collect())
+        let response =
+            self.post_batch(at, CapabilityMethod::DeleteBatch, "/blobs/delete", request_ids, header, body).await?;
+        let BatchDeleteResponse { cluster_id, server_id, copies } = parse_json(at.server_id, &response)?;
+        ExpectedFileServer::new(self.cluster(at)?, at).verify_identity(cluster_id, server_id)?;
+        Ok(copies.into_iter().map(|outcome| outcome.map_err(|failed| batch_error(at, failed))).collect())
     }
 
     async fn post_batch(
         &self,
         at: &ServerAddress,
-        method: Method,
+        method: CapabilityMethod,
         path: &'static str,
         request_ids: String,
         extra_header: Option<(&'static str, String)>,
@@ -337,21 +348,22 @@ impl HttpBlobs {
         for (name, text) in self.priority_headers() {
             headers.insert(name, HeaderValue::from_static(text));
         }
-        let (to, address) = (Identity::FileServer(at.uuid), &at.url);
-        let post = Post { to, address, path, headers, body, max_answer: batch::MAX_BYTES, timeout: ANSWER_TIMEOUT };
+        let (to, address) = (MemberIdentity::FileServer(at.uuid), &at.url);
+        let post =
+            PostRequest { to, address, path, headers, body, max_answer: batch::MAX_BYTES, timeout: RESPONSE_TIMEOUT };
         let response = self.pool.post(post).await.map_err(|error| unreachable(error.to_string()))?;
         match response.status() {
             StatusCode::OK => Ok(response.into_body()),
-            _ => Err(failure(at.server_id, at.server_id, response.into()).await),
+            _ => Err(error_from_response(at.server_id, at.server_id, response.into()).await),
         }
     }
 }
 
-fn failed_at(at: &ServerAddress, failed: BatchFailure) -> BlobError {
+fn batch_error(at: &ServerAddress, failed: BatchFailure) -> BlobError {
     let (server_id, BatchFailure { code, detail, refusal }) = (at.server_id, failed);
     match (refusal, Code::parse(&code)) {
         (Some(cause), _) => BlobError::Unwritable { server_id, cause },
-        (None, Some(code)) => meaning(server_id, server_id, code, detail),
+        (None, Some(code)) => error_from_code(server_id, server_id, code, detail),
         (None, None) => BlobError::Unreachable { server_id, cause: format!("it returned {code}: {detail}") },
     }
 }
@@ -372,28 +384,28 @@ mod tests {
         }
     }
 
-    async fn double(batches: &Batches<u64, u64>, to: &ServerAddress, what: u64) -> Answer<u64> {
-        let work = |place: Place<_, _>| {
-            place.work(async |at: &ServerAddress, all: &[u64], ids: String| {
+    async fn double(batches: &BatchQueues<u64, u64>, to: &ServerAddress, item: u64) -> BlobResult<u64> {
+        let work = |slot: BatchCallSlot<_, _>| {
+            slot.work(async |at: &ServerAddress, all: &[u64], ids: String| {
                 assert!(all.len() <= MAX_COPIES && ids.split(',').count() == all.len());
                 tokio::task::yield_now().await;
                 if all.contains(&HANGS) {
                     std::future::pending::<()>().await;
                 }
                 if all.contains(&13) {
-                    return Err(cut_short(at));
+                    return Err(interrupted(at));
                 }
                 // Simulates a server that returns results for only some items.
-                Ok(all.iter().take_while(|one| **one != 17).map(|one| Ok(one * 2)).collect())
+                Ok(all.iter().take_while(|entry| **entry != 17).map(|entry| Ok(entry * 2)).collect())
             })
         };
-        batches.submit(to, (what, 1), None, work).await
+        batches.submit(to, (item, 1), None, work).await
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_that_hangs_is_overtaken_by_one_other() {
-        let (batches, to) = (Batches::bringing(), at(1));
-        let soon = |what| tokio::time::timeout(2 * OVERTAKE_AFTER, double(&batches, &to, what));
+    async fn hung_call_is_overtaken_by_one_extra_call() {
+        let (batches, to) = (BatchQueues::for_puts(), at(1));
+        let soon = |item| tokio::time::timeout(2 * OVERTAKE_AFTER, double(&batches, &to, item));
         soon(HANGS).await.expect_err("it has no answer");
         assert_eq!(soon(4).await.expect("it does not wait for that").expect("it is done"), 8);
         soon(HANGS).await.expect_err("nor has this one");
@@ -402,17 +414,17 @@ mod tests {
 
     /// Includes items that arrive just after a call has found the queue empty.
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-    async fn nothing_waits_for_ever_and_each_hears_of_its_own() {
-        let batches = Batches::asking();
+    async fn every_caller_receives_its_own_result() {
+        let batches = BatchQueues::for_reads_or_deletes();
         let callers = (0..6_u64).map(|caller| {
             let batches = batches.clone();
             tokio::spawn(async move {
                 for round in 0..5_000 {
-                    let what = 1_000 + caller * 10_000 + round;
+                    let item = 1_000 + caller * 10_000 + round;
                     let to = at(caller % 2);
-                    let answered = tokio::time::timeout(Duration::from_secs(20), double(&batches, &to, what));
-                    let answer = answered.await.expect("it is answered");
-                    assert_eq!(answer.expect("no call fails"), what * 2);
+                    let receiver = tokio::time::timeout(Duration::from_secs(20), double(&batches, &to, item));
+                    let reply = receiver.await.expect("it is answered");
+                    assert_eq!(reply.expect("no call fails"), item * 2);
                 }
             })
         });

@@ -4,20 +4,20 @@ use futures_util::future::BoxFuture;
 use reqwest::{Method as HttpMethod, header};
 
 use super::response::unreachable;
-use super::{BlobError, Body, HttpBlobs, PutCopy, ServerAddress, StoredCopy, blob_url, streams};
-use ringmaster_protocol::blob::{Digests, headers};
-use ringmaster_protocol::capability::Method;
-use ringmaster_trust::Identity;
+use super::{BlobError, BlobStream, HttpBlobs, PutCopy, ServerAddress, StoredCopy, blob_url, streams};
+use ringmaster_protocol::blob::{BlobDigests, headers};
+use ringmaster_protocol::capability::CapabilityMethod;
+use ringmaster_trust::MemberIdentity;
 
 impl HttpBlobs {
     pub(super) async fn do_put(
         self,
         to: ServerAddress,
         copy: PutCopy,
-        body: Body,
-        digests: Option<BoxFuture<'static, Option<Digests>>>,
+        body: BlobStream,
+        digests: Option<BoxFuture<'static, Option<BlobDigests>>>,
     ) -> Result<StoredCopy, BlobError> {
-        let capability = self.mint(&to, Method::Put, Some(copy.blob_id), copy.max_bytes)?;
+        let capability = self.mint(&to, CapabilityMethod::Put, Some(copy.blob_id), copy.max_bytes)?;
         let mut request = self
             .request(&to, HttpMethod::PUT, &blob_url(&to, copy.blob_id), &capability)?
             .query(&[("copy_id", copy.copy_id.to_string())]);
@@ -28,13 +28,13 @@ impl HttpBlobs {
             request = request.header(if digests.is_some() { headers::LENGTH } else { "content-length" }, length);
         }
         let (body, sent) = streams::outgoing(body, copy.length, digests);
-        let answer = request.body(body).via(&self.transfers, Identity::FileServer(to.uuid)).send().await;
+        let result = request.body(body).via(&self.transfers, MemberIdentity::FileServer(to.uuid)).send().await;
         // A failure of the body is the cause, and the connection's error only the consequence.
         if let Some(error) = sent.failure() {
             return Err(error);
         }
-        let response = answer.map_err(|error| unreachable(to.server_id, &error))?;
-        let stored = self.stored(&to, copy.copy_id, response, to.server_id).await?;
+        let response = result.map_err(|error| unreachable(to.server_id, &error))?;
+        let stored = self.read_receipt(&to, copy.copy_id, response, to.server_id).await?;
         if let Some(error) = sent.failure() {
             return Err(error);
         }

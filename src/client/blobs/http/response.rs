@@ -9,43 +9,43 @@ use reqwest::{Response, header};
 use serde::de::DeserializeOwned;
 
 use super::{BlobError, ServerAddress};
-use ringmaster_protocol::blob::{Receipt, headers};
+use ringmaster_protocol::blob::{BlobReceipt, headers};
 use ringmaster_protocol::parse_sha256;
 use ringmaster_protocol::problem::{Code, Problem};
-use ringmaster_trust::SendError;
+use ringmaster_trust::HttpSendError;
 use ringmaster_types::{ClusterId, CopyId, Epoch, ServerId, Sha256};
 
 /// The largest JSON response is a full inventory page.
-const MAX_ANSWER_BYTES: usize = 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The server identity that responses are checked against.
-pub(super) struct Receiver {
+pub(super) struct ExpectedFileServer {
     cluster_id: ClusterId,
     server_id: ServerId,
     epoch: Epoch,
 }
 
-impl Receiver {
+impl ExpectedFileServer {
     pub(super) fn new(cluster_id: ClusterId, at: &ServerAddress) -> Self {
         Self { cluster_id, server_id: at.server_id, epoch: at.epoch }
     }
 
     /// The length of a response that holds the entire blob.
-    pub(super) fn whole_length(&self, response: &Response) -> Result<u64, BlobError> {
+    pub(super) fn content_length(&self, response: &Response) -> Result<u64, BlobError> {
         header(response, header::CONTENT_LENGTH.as_str())
             .and_then(|text| text.parse().ok())
-            .ok_or_else(|| self.nonsense("its response has no Content-Length"))
+            .ok_or_else(|| self.invalid_response("its response has no Content-Length"))
     }
 
     /// The length of a range response. Fails unless the server returned exactly the requested range.
     pub(super) fn range_length(&self, response: &Response, range: &Range<u64>) -> Result<u64, BlobError> {
-        let given = header(response, header::CONTENT_RANGE.as_str()).unwrap_or_default();
-        let asked = format!("bytes {}-{}/", range.start, range.end - 1);
-        if given.starts_with(&asked) {
+        let returned = header(response, header::CONTENT_RANGE.as_str()).unwrap_or_default();
+        let requested = format!("bytes {}-{}/", range.start, range.end - 1);
+        if returned.starts_with(&requested) {
             Ok(range.end - range.start)
         } else {
-            Err(self.nonsense(&format!("requested {asked}*, but it returned {given:?}")))
+            Err(self.invalid_response(&format!("requested {requested}*, but it returned {returned:?}")))
         }
     }
 
@@ -53,7 +53,7 @@ impl Receiver {
     pub(super) fn digest(&self, response: &Response) -> Result<Sha256, BlobError> {
         header(response, headers::SHA256)
             .and_then(parse_sha256)
-            .ok_or_else(|| self.nonsense("its response has no digest"))
+            .ok_or_else(|| self.invalid_response("its response has no digest"))
     }
 
     pub(super) fn verify_headers(&self, response: &Response) -> Result<(), BlobError> {
@@ -61,7 +61,7 @@ impl Receiver {
         let server = header(response, headers::SERVER_ID).and_then(|text| text.parse().ok()).map(ServerId);
         match (cluster, server) {
             (Some(cluster), Some(server)) => self.verify_identity(cluster, server),
-            _ => Err(self.nonsense("the server at its address is not a file server")),
+            _ => Err(self.invalid_response("the server at its address is not a file server")),
         }
     }
 
@@ -73,23 +73,23 @@ impl Receiver {
         Ok(())
     }
 
-    pub(super) fn verify_receipt(&self, receipt: &Receipt, copy_id: CopyId) -> Result<(), BlobError> {
+    pub(super) fn verify_receipt(&self, receipt: &BlobReceipt, copy_id: CopyId) -> Result<(), BlobError> {
         self.verify_identity(receipt.cluster_id, receipt.server_id)?;
         if receipt.epoch != self.epoch {
             let cause = format!("its receipt is for epoch {}, not {}", receipt.epoch, self.epoch);
             return Err(BlobError::Refused { server_id: self.server_id, cause });
         }
         if receipt.copy_id != copy_id {
-            return Err(self.nonsense("its receipt is for another copy"));
+            return Err(self.invalid_response("its receipt is for another copy"));
         }
         Ok(())
     }
 
     /// Builds a receipt from the headers of a `HEAD` response.
-    pub(super) fn receipt(&self, response: &Response) -> Result<Receipt, BlobError> {
+    pub(super) fn receipt(&self, response: &Response) -> Result<BlobReceipt, BlobError> {
         self.verify_headers(response)?;
         let parsed = || {
-            Some(Receipt {
+            Some(BlobReceipt {
                 cluster_id: self.cluster_id,
                 server_id: self.server_id,
                 epoch: Epoch(header(response, headers::EPOCH)?.parse().ok()?),
@@ -98,16 +98,16 @@ impl Receiver {
                 sha256: parse_sha256(header(response, headers::SHA256)?)?,
             })
         };
-        parsed().ok_or_else(|| self.nonsense("its response headers are not a valid receipt"))
+        parsed().ok_or_else(|| self.invalid_response("its response headers are not a valid receipt"))
     }
 
-    pub(super) fn nonsense(&self, cause: &str) -> BlobError {
+    pub(super) fn invalid_response(&self, cause: &str) -> BlobError {
         BlobError::Unreachable { server_id: self.server_id, cause: cause.to_owned() }
     }
 }
 
 /// Converts an error response. Data errors are attributed to `data_source`, which for a copy is the source server.
-pub(super) async fn failure(server_id: ServerId, blamed: ServerId, response: Response) -> BlobError {
+pub(super) async fn error_from_response(server_id: ServerId, data_source: ServerId, response: Response) -> BlobError {
     let status = response.status();
     if let Some(cause) = header(&response, headers::REFUSAL) {
         return BlobError::Unwritable { server_id, cause: cause.to_owned() };
@@ -121,15 +121,15 @@ pub(super) async fn failure(server_id: ServerId, blamed: ServerId, response: Res
     let Some((code, detail)) = code else {
         return BlobError::Unreachable { server_id, cause: format!("it returned {status}") };
     };
-    meaning(server_id, blamed, code, detail)
+    error_from_code(server_id, data_source, code, detail)
 }
 
 /// Converts an error code that the server reported. Data errors are attributed to `data_source`.
-pub(super) fn meaning(server_id: ServerId, blamed: ServerId, code: Code, detail: String) -> BlobError {
+pub(super) fn error_from_code(server_id: ServerId, data_source: ServerId, code: Code, detail: String) -> BlobError {
     match code {
-        Code::NotFound => BlobError::Missing { server_id: blamed },
-        Code::DataCorrupt | Code::ChecksumMismatch => BlobError::Corrupt { server_id: blamed },
-        Code::NoReplicaAvailable => BlobError::Unreachable { server_id: blamed, cause: detail },
+        Code::NotFound => BlobError::Missing { server_id: data_source },
+        Code::DataCorrupt | Code::ChecksumMismatch => BlobError::Corrupt { server_id: data_source },
+        Code::NoReplicaAvailable => BlobError::Unreachable { server_id: data_source, cause: detail },
         Code::StorageFull | Code::TooLarge => BlobError::Full { server_id },
         Code::Unauthenticated
         | Code::Forbidden
@@ -142,7 +142,7 @@ pub(super) fn meaning(server_id: ServerId, blamed: ServerId, code: Code, detail:
 }
 
 pub(super) async fn read_json<T: DeserializeOwned>(server_id: ServerId, response: Response) -> Result<T, BlobError> {
-    let body = read_whole(server_id, response, MAX_ANSWER_BYTES).await?;
+    let body = read_body(server_id, response, MAX_RESPONSE_BYTES).await?;
     parse_json(server_id, &body)
 }
 
@@ -152,16 +152,16 @@ pub(super) fn parse_json<T: DeserializeOwned>(server_id: ServerId, body: &[u8]) 
 }
 
 /// Reads a response body of at most `max_bytes`.
-async fn read_whole(server_id: ServerId, response: Response, most: usize) -> Result<Bytes, BlobError> {
+async fn read_body(server_id: ServerId, response: Response, max_bytes: usize) -> Result<Bytes, BlobError> {
     let broken = |cause: String| BlobError::Unreachable { server_id, cause };
     let mut stream = response.bytes_stream();
     let mut body = BytesMut::new();
     loop {
-        let piece = tokio::time::timeout(BODY_TIMEOUT, stream.next())
+        let chunk = tokio::time::timeout(BODY_TIMEOUT, stream.next())
             .await
             .map_err(|_| broken(format!("its response stalled for {} s", BODY_TIMEOUT.as_secs())))?;
-        match piece {
-            Some(Ok(piece)) if body.len() + piece.len() <= most => body.extend_from_slice(&piece),
+        match chunk {
+            Some(Ok(chunk)) if body.len() + chunk.len() <= max_bytes => body.extend_from_slice(&chunk),
             Some(Ok(_)) => return Err(broken("its response is too large".to_owned())),
             Some(Err(error)) => return Err(unreachable(server_id, &error.into())),
             None => return Ok(body.freeze()),
@@ -170,7 +170,7 @@ async fn read_whole(server_id: ServerId, response: Response, most: usize) -> Res
 }
 
 /// A failed call, with the whole chain of causes.
-pub(super) fn unreachable(server_id: ServerId, error: &SendError) -> BlobError {
+pub(super) fn unreachable(server_id: ServerId, error: &HttpSendError) -> BlobError {
     BlobError::Unreachable { server_id, cause: error.to_string() }
 }
 

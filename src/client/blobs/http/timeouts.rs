@@ -1,30 +1,41 @@
-//! Time limits for the response of a file server.
+//! Time limits for calls to a file server.
 
 use std::time::Duration;
 
 use reqwest::Response;
 
 use super::response::unreachable;
-use super::{ANSWER_TIMEOUT, BlobError, ServerAddress};
-use ringmaster_trust::SendError;
+use super::{BlobError, RESPONSE_TIMEOUT, ServerAddress};
+use ringmaster_trust::HttpSendError;
 
-pub(super) async fn in_time(
+/// Lifetime of the capability to read the source of a copy, in addition to the transfer time.
+const COPY_LIFETIME_MS: u64 = 60_000;
+/// Bytes per second assumed when computing the lifetime of a copy's read capability, unless the copy is paced slower.
+const MIN_COPY_RATE: u64 = 1024 * 1024;
+
+pub(super) async fn with_default_timeout(
     at: &ServerAddress,
-    answer: impl Future<Output = Result<Response, SendError>>,
+    response: impl Future<Output = Result<Response, HttpSendError>>,
 ) -> Result<Response, BlobError> {
-    within(ANSWER_TIMEOUT, at, answer).await
+    with_timeout(RESPONSE_TIMEOUT, at, response).await
 }
 
-pub(super) async fn within(
-    patience: Duration,
+pub(super) async fn with_timeout(
+    timeout: Duration,
     at: &ServerAddress,
-    answer: impl Future<Output = Result<Response, SendError>>,
+    response: impl Future<Output = Result<Response, HttpSendError>>,
 ) -> Result<Response, BlobError> {
-    match tokio::time::timeout(patience, answer).await {
-        Ok(answer) => answer.map_err(|error| unreachable(at.server_id, &error)),
+    match tokio::time::timeout(timeout, response).await {
+        Ok(response) => response.map_err(|error| unreachable(at.server_id, &error)),
         Err(_) => Err(BlobError::Unreachable {
             server_id: at.server_id,
-            cause: format!("no response within {} s", patience.as_secs()),
+            cause: format!("no response within {} s", timeout.as_secs()),
         }),
     }
+}
+
+/// How long the target of a copy may keep reading from the source, in milliseconds.
+pub(super) fn copy_lifetime_ms(size: u64, bytes_per_second: Option<u64>) -> u64 {
+    let min_rate = bytes_per_second.unwrap_or(MIN_COPY_RATE).clamp(1, MIN_COPY_RATE);
+    COPY_LIFETIME_MS.saturating_add((size / min_rate).saturating_mul(1000))
 }

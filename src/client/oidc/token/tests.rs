@@ -27,7 +27,7 @@ fn encoded(part: impl AsRef<[u8]>) -> String {
 /// An identity provider with one key.
 struct Signer {
     key: Ed25519KeyPair,
-    keys: Keys,
+    keys: ProviderKeys,
 }
 
 impl Signer {
@@ -39,7 +39,7 @@ impl Signer {
             {"kty": "oct", "kid": "h", "k": "c2VjcmV0"},
             {"kty": "OKP", "crv": "Ed25519", "kid": key_id, "x": x},
         ]});
-        Self { key, keys: Keys::of(serde_json::from_value(set).expect("a set of keys")) }
+        Self { key, keys: ProviderKeys::from_jwks(serde_json::from_value(set).expect("a set of keys")) }
     }
 
     fn sign(&self, head: &Value, claims: &Value) -> String {
@@ -47,16 +47,21 @@ impl Signer {
         format!("{message}.{}", encoded(self.key.sign(message.as_bytes())))
     }
 
-    fn read(&self, token: &str, nonce: Option<&str>) -> Result<Claims, Fault> {
+    fn read(&self, token: &str, nonce: Option<&str>) -> Result<OidcClaims, OidcTokenError> {
         read_with(&self.keys, token, nonce)
     }
 }
 
-fn read_with(keys: &Keys, token: &str, nonce: Option<&str>) -> Result<Claims, Fault> {
-    let head = head(token, &["RS256", "ES256", "EdDSA", "HS256", "none"].map(str::to_owned))?;
-    let key = keys.find(&head).ok_or(Fault::Key)?;
+fn read_with(keys: &ProviderKeys, token: &str, nonce: Option<&str>) -> Result<OidcClaims, OidcTokenError> {
+    let head = parse_header(token, &["RS256", "ES256", "EdDSA", "HS256", "none"].map(str::to_owned))?;
+    let key = keys.find(&head).ok_or(OidcTokenError::Key)?;
     let accepted_clients = &["cli".to_owned()];
-    read(token, &head, key, Expected { issuer: ISSUER, client_id: "ringmaster", accepted_clients, nonce, now: NOW })
+    validate(
+        token,
+        &head,
+        key,
+        ExpectedClaims { issuer: ISSUER, client_id: "ringmaster", accepted_clients, nonce, now: NOW },
+    )
 }
 
 fn claims() -> Value {
@@ -70,7 +75,7 @@ fn with(name: &str, value: Value) -> Value {
 }
 
 #[test]
-fn a_token_says_who_it_is() {
+fn valid_token_yields_its_claims() {
     let (signer, head) = (Signer::new("k"), json!({"alg": "EdDSA", "kid": "k"}));
     for nonce in [None, Some("n")] {
         let claims = signer.read(&signer.sign(&head, &claims()), nonce).expect("it holds");
@@ -84,7 +89,7 @@ fn a_token_says_who_it_is() {
     signer.read(&signer.sign(&head, &several), None).expect("a program may bring it");
     assert_eq!(
         signer.read(&signer.sign(&head, &several), Some("n")),
-        Err(Fault::Audience),
+        Err(OidcTokenError::Audience),
         "nobody says who has asked"
     );
 }
@@ -96,41 +101,45 @@ fn rejects_tokens_that_another_client_requested() {
     for claim in ["azp", "client_id", "appid", "cid"] {
         assert_eq!(fault(claim, json!("ringmaster"), None), None, "{claim}");
         assert_eq!(fault(claim, json!("cli"), None), None, "{claim}");
-        assert_eq!(fault(claim, json!("wiki"), None), Some(Fault::Audience), "{claim}");
-        assert_eq!(fault(claim, json!(["wiki"]), None), Some(Fault::Audience), "{claim}");
+        assert_eq!(fault(claim, json!("wiki"), None), Some(OidcTokenError::Audience), "{claim}");
+        assert_eq!(fault(claim, json!(["wiki"]), None), Some(OidcTokenError::Audience), "{claim}");
     }
-    assert_eq!(fault("azp", json!("cli"), Some("n")), Some(Fault::Audience), "only this client starts browser logins");
+    assert_eq!(
+        fault("azp", json!("cli"), Some("n")),
+        Some(OidcTokenError::Audience),
+        "only this client starts browser logins"
+    );
 }
 
 #[test]
-fn what_does_not_hold_is_refused_for_its_reason() {
+fn rejects_invalid_tokens_with_the_reason() {
     let (signer, head) = (Signer::new("k"), json!({"alg": "EdDSA", "kid": "k"}));
     for (claims, fault) in [
-        (with("iss", json!("https://other.example.org")), Fault::Issuer),
-        (with("iss", json!([ISSUER, "https://other.example.org"])), Fault::Issuer),
-        (with("aud", json!("other")), Fault::Audience),
-        (with("aud", json!(["other"])), Fault::Audience),
-        (with("aud", Value::Null), Fault::Form),
-        (with("azp", json!("other")), Fault::Audience),
-        (with("exp", json!(NOW - 61)), Fault::Time),
-        (with("exp", json!("never")), Fault::Form),
-        (with("exp", Value::Null), Fault::Form),
-        (with("nbf", json!(NOW + 61)), Fault::Time),
-        (with("nonce", json!("m")), Fault::Nonce),
-        (with("nonce", Value::Null), Fault::Nonce),
-        (with("sub", json!(1)), Fault::Form),
-        (with("events", json!({})), Fault::Form),
+        (with("iss", json!("https://other.example.org")), OidcTokenError::Issuer),
+        (with("iss", json!([ISSUER, "https://other.example.org"])), OidcTokenError::Issuer),
+        (with("aud", json!("other")), OidcTokenError::Audience),
+        (with("aud", json!(["other"])), OidcTokenError::Audience),
+        (with("aud", Value::Null), OidcTokenError::Form),
+        (with("azp", json!("other")), OidcTokenError::Audience),
+        (with("exp", json!(NOW - 61)), OidcTokenError::Time),
+        (with("exp", json!("never")), OidcTokenError::Form),
+        (with("exp", Value::Null), OidcTokenError::Form),
+        (with("nbf", json!(NOW + 61)), OidcTokenError::Time),
+        (with("nonce", json!("m")), OidcTokenError::Nonce),
+        (with("nonce", Value::Null), OidcTokenError::Nonce),
+        (with("sub", json!(1)), OidcTokenError::Form),
+        (with("events", json!({})), OidcTokenError::Form),
     ] {
         assert_eq!(signer.read(&signer.sign(&head, &claims), Some("n")), Err(fault), "{claims}");
     }
     for (head, fault) in [
-        (json!({"alg": "none"}), Fault::Form),
-        (json!({"alg": "HS256", "kid": "h"}), Fault::Algorithm),
-        (json!({"alg": "RS512", "kid": "k"}), Fault::Algorithm),
-        (json!({"alg": "RS256", "kid": "k"}), Fault::Key),
-        (json!({"alg": "EdDSA", "kid": "other"}), Fault::Key),
-        (json!({"alg": "EdDSA", "kid": "k", "typ": "logout+jwt"}), Fault::Form),
-        (json!({"alg": "EdDSA", "kid": "k", "crit": ["exp"], "exp": 1}), Fault::Form),
+        (json!({"alg": "none"}), OidcTokenError::Form),
+        (json!({"alg": "HS256", "kid": "h"}), OidcTokenError::Algorithm),
+        (json!({"alg": "RS512", "kid": "k"}), OidcTokenError::Algorithm),
+        (json!({"alg": "RS256", "kid": "k"}), OidcTokenError::Key),
+        (json!({"alg": "EdDSA", "kid": "other"}), OidcTokenError::Key),
+        (json!({"alg": "EdDSA", "kid": "k", "typ": "logout+jwt"}), OidcTokenError::Form),
+        (json!({"alg": "EdDSA", "kid": "k", "crit": ["exp"], "exp": 1}), OidcTokenError::Form),
     ] {
         assert_eq!(signer.read(&signer.sign(&head, &claims()), None), Err(fault), "{head}");
     }
@@ -138,24 +147,25 @@ fn what_does_not_hold_is_refused_for_its_reason() {
     let (rest, signature) = token.rsplit_once('.').expect("it has three parts");
     let other = encoded(claims().to_string().replace("\"1\"", "\"2\""));
     let forged = format!("{}.{other}.{signature}", rest.split_once('.').expect("two parts").0);
-    assert_eq!(signer.read(&forged, None), Err(Fault::Signature));
-    for text in ["", "a", "a.b", "a.b.c", &format!("{rest}."), rest, &"x".repeat(LONGEST + 1)] {
-        assert!(matches!(signer.read(text, None), Err(Fault::Form | Fault::Signature)), "{text:.20}");
+    assert_eq!(signer.read(&forged, None), Err(OidcTokenError::Signature));
+    for text in ["", "a", "a.b", "a.b.c", &format!("{rest}."), rest, &"x".repeat(MAX_TOKEN_BYTES + 1)] {
+        assert!(matches!(signer.read(text, None), Err(OidcTokenError::Form | OidcTokenError::Signature)), "{text:.20}");
     }
     // A supported algorithm is rejected if the provider does not advertise it.
-    assert_eq!(super::head(&token, &["RS256".to_owned()]), Err(Fault::Algorithm));
+    assert_eq!(super::parse_header(&token, &["RS256".to_owned()]), Err(OidcTokenError::Algorithm));
 }
 
 #[test]
 fn each_algorithm_is_checked() {
-    let keys = |key: Value| Keys::of(serde_json::from_value(json!({ "keys": [key] })).expect("a set of keys"));
+    let keys =
+        |key: Value| ProviderKeys::from_jwks(serde_json::from_value(json!({ "keys": [key] })).expect("a set of keys"));
     let rsa = keys(json!({"kty": "RSA", "kid": "r", "use": "sig", "alg": "RS256", "n": MODULUS, "e": "AQAB"}));
     assert_eq!(read_with(&rsa, SIGNED, None).map(|claims| claims.subject), Ok("1".to_owned()));
     let (rest, signature) = SIGNED.rsplit_once('.').expect("it has three parts");
     let forged = format!("{rest}.{}", signature.chars().rev().collect::<String>());
-    assert!(matches!(read_with(&rsa, &forged, None), Err(Fault::Signature | Fault::Form)));
+    assert!(matches!(read_with(&rsa, &forged, None), Err(OidcTokenError::Signature | OidcTokenError::Form)));
     let seals = keys(json!({"kty": "RSA", "kid": "r", "use": "enc", "n": MODULUS, "e": "AQAB"}));
-    assert_eq!(read_with(&seals, SIGNED, None), Err(Fault::Key));
+    assert_eq!(read_with(&seals, SIGNED, None), Err(OidcTokenError::Key));
 
     let random = SystemRandom::new();
     let made = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).expect("a key");
@@ -171,7 +181,7 @@ fn each_algorithm_is_checked() {
 
 /// A login token is untrusted input, and the key set comes from the identity provider.
 #[test]
-fn tokens_and_keys_that_are_bent() {
+fn fuzz_tokens_and_keys() {
     let signer = Signer::new("k");
     let token = signer.sign(&json!({"alg": "EdDSA", "kid": "k"}), &claims());
     ringmaster_testkit::fuzz::try_text(&[&token, SIGNED], |text| {
@@ -185,7 +195,7 @@ fn tokens_and_keys_that_are_bent() {
         {"kty": "RSA", "kid": "r", "n": MODULUS, "e": "AQAB", "use": "sig"},
     ]});
     ringmaster_testkit::fuzz::try_bytes(&[keys.to_string()], |bytes| {
-        let Ok(set) = serde_json::from_slice::<KeySet>(bytes) else { return };
-        drop(read_with(&Keys::of(set), &token, None));
+        let Ok(set) = serde_json::from_slice::<JwksDocument>(bytes) else { return };
+        drop(read_with(&ProviderKeys::from_jwks(set), &token, None));
     });
 }

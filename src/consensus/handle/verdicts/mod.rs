@@ -12,19 +12,19 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::super::state::CheckResult;
+use super::super::state::FullCheckResult;
 
 /// A node's report about its state in the status exchange.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Report {
+pub(crate) struct ReplicaReport {
     /// Changes when the process restarts or replaces its state.
     pub lineage: u64,
     /// The index of its last applied entry and the running hash there; `None` before schema 2.
     pub hash: Option<(u64, u64)>,
     /// The nodes that it agrees with, each with the last index at which their running hashes were equal.
     pub agrees: Vec<(u64, u64)>,
-    pub check: Option<CheckResult>,
+    pub check: Option<FullCheckResult>,
     /// The index of the full check in progress.
     pub checking: Option<u64>,
     /// The node has no result for the full check at this index (0 if there was none), and asks for a new one.
@@ -35,11 +35,11 @@ pub(crate) struct Report {
     pub damaged: bool,
     /// Its state has a checksum error.
     pub corrupt: bool,
-    pub wants: Option<Want>,
+    pub wants: Option<SnapshotRequest>,
     pub purged_index: Option<u64>,
 }
 
-impl Report {
+impl ReplicaReport {
     /// Whether the state counts as independent evidence.
     pub(crate) const fn is_witness(&self) -> bool {
         !self.unverified && !self.damaged && !self.corrupt
@@ -48,7 +48,7 @@ impl Report {
 
 /// A request for a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Want {
+pub(crate) struct SnapshotRequest {
     pub from: u64,
     /// The snapshot must cover this entry, because the requester's log begins after it.
     pub at_least: Option<u64>,
@@ -56,12 +56,12 @@ pub(crate) struct Want {
 
 /// Where two states were found to differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mismatch {
+pub(crate) enum ReplicaMismatch {
     RunningHash(u64),
     FullCheck(u64),
 }
 
-impl fmt::Display for Mismatch {
+impl fmt::Display for ReplicaMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::RunningHash(index) => write!(f, "the running hashes differ at log entry {index}"),
@@ -71,15 +71,15 @@ impl fmt::Display for Mismatch {
 }
 
 /// This node's side of a comparison.
-pub(crate) struct Own<'a> {
+pub(crate) struct LocalReplica<'a> {
     pub applied: Option<u64>,
     pub hash_at: &'a dyn Fn(u64) -> Option<u64>,
-    pub check: Option<&'a CheckResult>,
+    pub check: Option<&'a FullCheckResult>,
 }
 
 #[derive(Debug, Default)]
-struct Peer {
-    report: Report,
+struct PeerVerdict {
+    report: ReplicaReport,
     /// A hash of an entry that this node has not applied yet.
     pending: Option<(u64, u64)>,
     equal_at: Option<u64>,
@@ -88,45 +88,50 @@ struct Peer {
     checked: Option<(u64, bool)>,
 }
 
-impl Peer {
-    fn mismatch(&self) -> Option<Mismatch> {
-        let check = self.checked.filter(|(_, matches)| !matches).map(|(index, _)| Mismatch::FullCheck(index));
-        self.differs_at.map(Mismatch::RunningHash).or(check)
+impl PeerVerdict {
+    fn mismatch(&self) -> Option<ReplicaMismatch> {
+        let check = self.checked.filter(|(_, matches)| !matches).map(|(index, _)| ReplicaMismatch::FullCheck(index));
+        self.differs_at.map(ReplicaMismatch::RunningHash).or(check)
     }
 
     /// Whether this peer is known to have had this node's state at the mismatch.
-    fn confirms(&self, mismatch: Mismatch) -> bool {
+    fn confirms(&self, mismatch: ReplicaMismatch) -> bool {
         let equal = match mismatch {
-            Mismatch::RunningHash(index) => self.equal_at >= Some(index),
-            Mismatch::FullCheck(index) => self.checked.is_some_and(|(at, _)| at >= index),
+            ReplicaMismatch::RunningHash(index) => self.equal_at >= Some(index),
+            ReplicaMismatch::FullCheck(index) => self.checked.is_some_and(|(at, _)| at >= index),
         };
         equal && self.mismatch().is_none()
     }
 
     /// Whether this peer is known to have had the state of node `id` at the mismatch.
-    fn sides_with(&self, (id, other): (u64, &Self), mismatch: Mismatch) -> bool {
+    fn sides_with(&self, (id, other): (u64, &Self), mismatch: ReplicaMismatch) -> bool {
         match (mismatch, &self.report.check, &other.report.check) {
-            (Mismatch::RunningHash(index), ..) => {
+            (ReplicaMismatch::RunningHash(index), ..) => {
                 self.report.agrees.iter().any(|(with, at)| *with == id && *at >= index)
             }
-            (Mismatch::FullCheck(index), Some(one), Some(other)) => one.index == index && one.matches(other),
-            (Mismatch::FullCheck(_), ..) => false,
+            (ReplicaMismatch::FullCheck(index), Some(one), Some(other)) => one.index == index && one.matches(other),
+            (ReplicaMismatch::FullCheck(_), ..) => false,
         }
     }
 }
 
 /// The verdicts on the other members, for one generation of this node's state.
 #[derive(Debug, Default)]
-pub(crate) struct Verdicts {
-    peers: BTreeMap<u64, Peer>,
+pub(crate) struct ReplicaVerdicts {
+    peers: BTreeMap<u64, PeerVerdict>,
 }
 
-impl Verdicts {
+impl ReplicaVerdicts {
     /// Compares a member's report with this node's state. Returns a mismatch when it is first found.
-    pub(crate) fn hear(&mut self, id: u64, report: Report, own: &Own<'_>) -> Option<Mismatch> {
+    pub(crate) fn compare(
+        &mut self,
+        id: u64,
+        report: ReplicaReport,
+        own: &LocalReplica<'_>,
+    ) -> Option<ReplicaMismatch> {
         let peer = self.peers.entry(id).or_default();
         if peer.report.lineage != report.lineage {
-            *peer = Peer::default();
+            *peer = PeerVerdict::default();
         }
         let before = peer.mismatch();
         for (index, hash) in [peer.pending.take(), report.hash].into_iter().flatten() {
@@ -159,7 +164,7 @@ impl Verdicts {
         agreeing.filter_map(|(id, peer)| Some((*id, peer.equal_at?))).collect()
     }
 
-    pub(crate) fn mismatch(&self, id: u64) -> Option<Mismatch> {
+    pub(crate) fn mismatch(&self, id: u64) -> Option<ReplicaMismatch> {
         self.peers.get(&id)?.mismatch()
     }
 
@@ -169,7 +174,7 @@ impl Verdicts {
 
     /// A quorum of witnesses that agree with one another and not with this node. `voters` has two sets while the
     /// membership changes.
-    pub(crate) fn outvoted_by(&self, voters: &[BTreeSet<u64>]) -> Option<(BTreeSet<u64>, Mismatch)> {
+    pub(crate) fn outvoted_by(&self, voters: &[BTreeSet<u64>]) -> Option<(BTreeSet<u64>, ReplicaMismatch)> {
         let witnesses = || self.peers.iter().filter(|(_, peer)| peer.report.is_witness());
         witnesses().find_map(|(id, peer)| {
             let mismatch = peer.mismatch()?;
@@ -179,17 +184,18 @@ impl Verdicts {
         })
     }
 
-    /// Whether this node, `own`, disagrees with a member that has not given up its state, and has no quorum on its side.
+    /// Whether this node, `own`, disagrees with a member that has not given up its state, and has no quorum on its
+    /// side.
     pub(crate) fn is_disputed(&self, own: u64, voters: &[BTreeSet<u64>]) -> bool {
-        let mut open = self.peers.values().filter(|peer| !peer.report.damaged).filter_map(Peer::mismatch);
+        let mut open = self.peers.values().filter(|peer| !peer.report.damaged).filter_map(PeerVerdict::mismatch);
         open.any(|mismatch| {
             let others = self.peers.iter().filter(|(_, peer)| peer.report.is_witness() && peer.confirms(mismatch));
             !decides(&others.map(|(id, _)| *id).chain([own]).collect(), voters)
         })
     }
 
-    /// Whether a full check has matched all `others`, or a verified one that is not the snapshot's `sender`. Two unverified
-    /// states may have the same origin, so their agreement proves nothing.
+    /// Whether a full check has matched all `others`, or a verified one that is not the snapshot's `sender`. Two
+    /// unverified states may have the same origin, so their agreement proves nothing.
     pub(crate) fn verifies(&self, others: &BTreeSet<u64>, sender: Option<u64>) -> bool {
         let matched = |id: &u64| self.peers.get(id).is_some_and(|peer| matches!(peer.checked, Some((_, true))));
         let is_verified = |id: &u64| self.peers.get(id).is_some_and(|peer| !peer.report.unverified);

@@ -13,7 +13,7 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::health::monitor::{HealthMonitor, ReachCall, ReachReply};
 use crate::membership::peers::{self, PeerCall, PeerReply};
-use ringmaster_consensus::Handle;
+use ringmaster_consensus::ConsensusHandle;
 use ringmaster_domain::{Epoch, NodeId, ServerId};
 
 /// The deadline for all replies. A probe takes at most a second, and this node's own runs concurrently.
@@ -21,28 +21,28 @@ const DEADLINE: Duration = Duration::from_secs(2);
 
 /// The reply of each node, or `None` if the call failed.
 #[derive(Debug)]
-pub(super) struct Poll {
+pub(super) struct ReachabilityPoll {
     voters: usize,
-    said: BTreeMap<NodeId, Option<ReachReply>>,
+    replies: BTreeMap<NodeId, Option<ReachReply>>,
 }
 
-impl Poll {
-    fn of(voters: usize) -> Self {
-        Self { voters, said: BTreeMap::new() }
+impl ReachabilityPoll {
+    fn new(voters: usize) -> Self {
+        Self { voters, replies: BTreeMap::new() }
     }
 
     /// Whether a majority of all voters does not reach the server.
-    pub(super) fn condemns(&self) -> bool {
-        let against = |said: &&Option<ReachReply>| matches!(said, Some(ReachReply::NotReached { .. }));
-        self.voters > 0 && self.said.values().filter(against).count() > self.voters / 2
+    pub(super) fn is_down(&self) -> bool {
+        let is_unreachable = |reply: &&Option<ReachReply>| matches!(reply, Some(ReachReply::NotReached { .. }));
+        self.voters > 0 && self.replies.values().filter(is_unreachable).count() > self.voters / 2
     }
 }
 
-impl fmt::Display for Poll {
+impl fmt::Display for ReachabilityPoll {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, (node, said)) in self.said.iter().enumerate() {
+        for (at, (node, reply)) in self.replies.iter().enumerate() {
             let comma = if at == 0 { "" } else { ", " };
-            match said {
+            match reply {
                 Some(ReachReply::Reached) => write!(f, "{comma}node {node} reaches it")?,
                 Some(ReachReply::NotReached { cause }) => write!(f, "{comma}node {node} does not reach it ({cause})")?,
                 Some(ReachReply::CannotTell) => write!(f, "{comma}node {node} does not know")?,
@@ -54,27 +54,32 @@ impl fmt::Display for Poll {
 }
 
 /// Polls all voters until a quorum finds the server unreachable, all have replied, or the deadline passes.
-pub(super) async fn consult(handle: &Handle, lookout: &HealthMonitor, server_id: ServerId, epoch: Epoch) -> Poll {
+pub(super) async fn consult(
+    handle: &ConsensusHandle,
+    health_monitor: &HealthMonitor,
+    server_id: ServerId,
+    epoch: Epoch,
+) -> ReachabilityPoll {
     let status = handle.status();
     let voters: Vec<NodeId> = status.members.iter().filter(|member| member.voter).map(|member| member.id).collect();
     let call = ReachCall { server_id, epoch };
-    let mut asked: FuturesUnordered<_> = voters
+    let mut requests: FuturesUnordered<_> = voters
         .iter()
         .map(async |node| {
             if *node == status.node_id {
-                return (*node, Some(lookout.answer(handle, call).await));
+                return (*node, Some(health_monitor.check_reachability(handle, call).await));
             }
-            match peers::ask(handle, *node, &PeerCall::Reach(call)).await {
-                Ok(PeerReply::Reach(said)) => (*node, Some(said)),
+            match peers::call_node(handle, *node, &PeerCall::Reach(call)).await {
+                Ok(PeerReply::Reach(reply)) => (*node, Some(reply)),
                 _ => (*node, None),
             }
         })
         .collect();
-    let mut poll = Poll::of(voters.len());
+    let mut poll = ReachabilityPoll::new(voters.len());
     let _ = tokio::time::timeout(DEADLINE, async {
-        while let Some((node, said)) = asked.next().await {
-            poll.said.insert(node, said);
-            if poll.condemns() {
+        while let Some((node, reply)) = requests.next().await {
+            poll.replies.insert(node, reply);
+            if poll.is_down() {
                 return;
             }
         }
@@ -87,17 +92,18 @@ pub(super) async fn consult(handle: &Handle, lookout: &HealthMonitor, server_id:
 mod tests {
     use super::*;
 
-    fn poll(voters: usize, said: &[Option<ReachReply>]) -> Poll {
-        let said = said.iter().enumerate().map(|(at, said)| (NodeId(at as u64 + 1), said.clone())).collect();
-        Poll { voters, said }
+    fn poll(voters: usize, replies: &[Option<ReachReply>]) -> ReachabilityPoll {
+        let replies =
+            replies.iter().enumerate().map(|(at, replies)| (NodeId(at as u64 + 1), replies.clone())).collect();
+        ReachabilityPoll { voters, replies }
     }
 
     #[test]
-    fn a_majority_of_all_voters_condemns_and_silence_is_no_vote() {
+    fn declaring_down_needs_a_quorum_of_all_voters() {
         let yes = Some(ReachReply::Reached);
         let no = Some(ReachReply::NotReached { cause: "refused".to_owned() });
         let unsure = Some(ReachReply::CannotTell);
-        for (voters, said, condemns) in [
+        for (voters, replies, is_down) in [
             (0, vec![], false),
             (1, vec![no.clone()], true),
             (1, vec![yes.clone()], false),
@@ -112,8 +118,8 @@ mod tests {
             (5, vec![no.clone(), no.clone(), None, None, None], false),
             (5, vec![no.clone(), no.clone(), no, yes.clone(), yes], true),
         ] {
-            let poll = poll(voters, &said);
-            assert_eq!(poll.condemns(), condemns, "{poll}");
+            let poll = poll(voters, &replies);
+            assert_eq!(poll.is_down(), is_down, "{poll}");
         }
     }
 }

@@ -12,19 +12,19 @@ use ringmaster_telemetry::{Counter, Family, Metrics};
 type Labels = Vec<(String, String)>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Seen {
+struct ObservedServerState {
     state: ServerState,
     epoch: Epoch,
     leaving: bool,
     full: bool,
     suspect: bool,
-    refuses: bool,
+    refuses_writes: bool,
 }
 
 /// Compares the file servers with their previous states.
 pub(super) struct ServerJournal {
     /// `None` before the first comparison, so that the state at startup is not logged as a change.
-    seen: Option<BTreeMap<ServerId, Seen>>,
+    previous: Option<BTreeMap<ServerId, ObservedServerState>>,
     changes: Family<Labels, Counter>,
 }
 
@@ -35,27 +35,27 @@ impl ServerJournal {
             "File server state changes seen by this node, by change: joined, returned, down, draining, kept, removed, \
              full, room, suspect, heard_again, refuses, writes",
         );
-        Self { seen: None, changes }
+        Self { previous: None, changes }
     }
 
     /// Logs and counts the changes since the last call. `write_errors` has the reason for each server whose disk
     /// refuses writes.
-    pub(super) fn look(
+    pub(super) fn record_changes(
         &mut self,
         servers: &[Server],
-        refusals: &BTreeMap<ServerId, String>,
+        write_errors: &BTreeMap<ServerId, String>,
         is_suspect: impl Fn(&Server) -> bool,
     ) {
-        let now: BTreeMap<ServerId, Seen> = servers
+        let now: BTreeMap<ServerId, ObservedServerState> = servers
             .iter()
             .map(|server| {
                 let Server { state, epoch, leaving, full, .. } = *server;
                 let suspect = server.is_serving() && is_suspect(server);
-                let refuses = server.is_serving() && refusals.contains_key(&server.server_id);
-                (server.server_id, Seen { state, epoch, leaving, full, suspect, refuses })
+                let refuses_writes = server.is_serving() && write_errors.contains_key(&server.server_id);
+                (server.server_id, ObservedServerState { state, epoch, leaving, full, suspect, refuses_writes })
             })
             .collect();
-        let Some(before) = self.seen.replace(now.clone()) else { return };
+        let Some(before) = self.previous.replace(now.clone()) else { return };
         for server in servers {
             let (id, url) = (server.server_id, server.url.as_str());
             let Some(new) = now.get(&id) else { continue };
@@ -63,7 +63,7 @@ impl ServerJournal {
                 self.count(change);
                 // Changes of suspicion have no reason here, because `ServerWatch` logs them.
                 if let Some(reason) = reason {
-                    let refusal = refusals.get(&id);
+                    let refusal = write_errors.get(&id);
                     tracing::info!(
                         server_id = %id,
                         epoch = %new.epoch,
@@ -95,7 +95,10 @@ impl ServerJournal {
 }
 
 /// The changes of one server, each with a reason if this module should log it.
-fn changes(before: Option<&Seen>, now: Seen) -> Vec<(&'static str, Option<&'static str>)> {
+fn changes(
+    before: Option<&ObservedServerState>,
+    now: ObservedServerState,
+) -> Vec<(&'static str, Option<&'static str>)> {
     let Some(before) = before else { return vec![("joined", Some("it registered for the first time"))] };
     let mut found = Vec::new();
     match (before.state, now.state) {
@@ -113,14 +116,14 @@ fn changes(before: Option<&Seen>, now: Seen) -> Vec<(&'static str, Option<&'stat
         _ => {}
     }
     match (before.full, now.full) {
-        (false, true) if now.refuses => {
+        (false, true) if now.refuses_writes => {
             found.push(("full", Some("its disk does not accept writes, so it receives no new data")))
         }
         (false, true) => found.push(("full", Some("it has less than 2% free space, so it receives no new data"))),
         (true, false) => found.push(("room", Some("its disk accepts writes and has more than 4% free space"))),
         _ => {}
     }
-    match (before.refuses, now.refuses) {
+    match (before.refuses_writes, now.refuses_writes) {
         (false, true) => {
             found.push(("refuses", Some("its disk does not accept writes; existing copies are still read")))
         }
@@ -142,35 +145,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_told_once_and_by_its_name() {
-        let up = Seen {
+    fn each_change_is_reported_once_by_name() {
+        let up = ObservedServerState {
             state: ServerState::Up,
             epoch: Epoch(1),
             leaving: false,
             full: false,
             suspect: false,
-            refuses: false,
+            refuses_writes: false,
         };
-        let names = |before: Option<&Seen>, now: Seen| -> Vec<&str> {
+        let names = |before: Option<&ObservedServerState>, now: ObservedServerState| -> Vec<&str> {
             changes(before, now).into_iter().map(|(change, _)| change).collect()
         };
         assert_eq!(names(None, up), ["joined"]);
         assert_eq!(names(Some(&up), up), [""; 0]);
-        let suspect = Seen { suspect: true, ..up };
-        let down = Seen { state: ServerState::Down, ..up };
+        let suspect = ObservedServerState { suspect: true, ..up };
+        let down = ObservedServerState { state: ServerState::Down, ..up };
         assert_eq!(names(Some(&up), suspect), ["suspect"]);
         assert_eq!(names(Some(&suspect), up), ["heard_again"]);
         assert_eq!(names(Some(&suspect), down), ["down"]);
         assert_eq!(names(Some(&down), down), [""; 0]);
-        assert_eq!(names(Some(&down), Seen { epoch: Epoch(2), ..up }), ["returned"]);
-        assert_eq!(names(Some(&up), Seen { epoch: Epoch(2), ..up }), ["returned"]);
-        let draining = Seen { state: ServerState::Draining, leaving: true, ..up };
+        assert_eq!(names(Some(&down), ObservedServerState { epoch: Epoch(2), ..up }), ["returned"]);
+        assert_eq!(names(Some(&up), ObservedServerState { epoch: Epoch(2), ..up }), ["returned"]);
+        let draining = ObservedServerState { state: ServerState::Draining, leaving: true, ..up };
         assert_eq!(names(Some(&up), draining), ["draining"]);
         assert_eq!(names(Some(&draining), up), ["kept"]);
-        assert_eq!(names(Some(&up), Seen { full: true, ..up }), ["full"]);
-        assert_eq!(names(Some(&Seen { full: true, ..up }), up), ["room"]);
-        let refuses = Seen { refuses: true, ..up };
-        assert_eq!(names(Some(&up), refuses), ["refuses"]);
-        assert_eq!(names(Some(&refuses), up), ["writes"]);
+        assert_eq!(names(Some(&up), ObservedServerState { full: true, ..up }), ["full"]);
+        assert_eq!(names(Some(&ObservedServerState { full: true, ..up }), up), ["room"]);
+        let refuses_writes = ObservedServerState { refuses_writes: true, ..up };
+        assert_eq!(names(Some(&up), refuses_writes), ["refuses"]);
+        assert_eq!(names(Some(&refuses_writes), up), ["writes"]);
     }
 }

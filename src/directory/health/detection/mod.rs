@@ -4,7 +4,7 @@
 //! forever: wait for a tick, or a failed call
 //!          probe the servers that are suspect here
 //!          if this node leads: for each that has been silent for `detection.dead_after`, ask all directory nodes;
-//!                              where a majority of them does not reach it, propose that it is down
+//!                              if a majority of them cannot reach it, propose that it is down
 //! ```
 //!
 //! Every node runs the loop, because suspicion is local and a new leader relies on its own earlier observations. Probes
@@ -23,8 +23,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use self::journal::ServerJournal;
 use super::monitor::{HealthMonitor, ReachCall};
-use crate::hooks::{RarePath, tuned_delay};
-use crate::node::App;
+use crate::hooks::{DirectoryRarePath, tuned_delay};
+use crate::node::SharedNode;
 use crate::task_set::TaskSet;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::query;
@@ -35,19 +35,19 @@ use ringmaster_telemetry::{Counter, Gauge, Histogram, Metrics};
 /// How often the file servers are checked when no failed call wakes the loop.
 const TICK: Duration = Duration::from_millis(100);
 /// The minimum interval between probes of a suspect server that has not failed a probe yet.
-const PROBE_NEW: Duration = Duration::from_millis(200);
+const NEW_SUSPECT_PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between probes of a server that has failed a probe.
-const PROBE_AGAIN: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between polls of the directory nodes about one server.
-const CONSULT_AGAIN: Duration = Duration::from_secs(1);
+const CONSULT_INTERVAL: Duration = Duration::from_secs(1);
 
-struct Counts {
+struct DetectionMetrics {
     suspect: Gauge,
     down: Counter,
     seconds: Histogram,
 }
 
-impl Counts {
+impl DetectionMetrics {
     fn new(metrics: &Metrics) -> Self {
         let buckets = [1.0, 2.0, 4.0, 5.0, 6.0, 7.0, 8.0, 10.0, 15.0, 30.0, 60.0, 300.0];
         Self {
@@ -67,18 +67,18 @@ impl Counts {
 }
 
 /// Runs until the node ends.
-pub(crate) async fn run(node: App, lookout: Arc<HealthMonitor>) {
-    let mut detection = Detection::new(node, lookout);
+pub(crate) async fn run(node: SharedNode, health_monitor: Arc<HealthMonitor>) {
+    let mut detector = FailureDetector::new(node, health_monitor);
     let mut ticks = tokio::time::interval(tuned_delay("detection tick", TICK, 200..=500));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let servers = detection.node.servers.clone();
-    let mut stopped = detection.node.handle().stopped();
+    let servers = detector.node.servers.clone();
+    let mut stopped = detector.node.handle().stopped();
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
             () = servers.woken() => {}
-            Some(ended) = detection.tasks.join_next() => {
-                if let Ok(ended) = ended { detection.ended(&ended); }
+            Some(finished) = detector.tasks.join_next() => {
+                if let Ok(finished) = finished { detector.finished(&finished); }
                 // The next step waits for the tick: with a thousand failed servers, a thousand probes finish each
                 // second.
                 continue;
@@ -87,52 +87,52 @@ pub(crate) async fn run(node: App, lookout: Arc<HealthMonitor>) {
                 if changed.is_err() || stopped.borrow().is_some() { return; }
             }
         }
-        if detection.node.is_stopping() {
+        if detector.node.is_stopping() {
             return;
         }
-        detection.step().await;
+        detector.step().await;
     }
 }
 
-struct Detection {
-    node: App,
-    lookout: Arc<HealthMonitor>,
-    counts: Counts,
+struct FailureDetector {
+    node: SharedNode,
+    health_monitor: Arc<HealthMonitor>,
+    counts: DetectionMetrics,
     journal: ServerJournal,
-    probes: BTreeMap<ServerId, Work>,
-    consultations: BTreeMap<ServerId, Work>,
-    tasks: TaskSet<Ended>,
+    probes: BTreeMap<ServerId, ServerCheckState>,
+    consultations: BTreeMap<ServerId, ServerCheckState>,
+    tasks: TaskSet<FinishedServerCheck>,
 }
 
 /// The state of the latest probe or consultation for one server.
 #[derive(Clone, Copy, Debug)]
-struct Work {
+struct ServerCheckState {
     running: bool,
     /// The start time while the check runs, and its end time afterwards.
     at: Instant,
 }
 
-impl Work {
-    fn may_begin(work: Option<&Self>, gap: Duration) -> bool {
-        work.is_none_or(|work| !work.running && work.at.elapsed() >= gap)
+impl ServerCheckState {
+    fn may_begin(check: Option<&Self>, interval: Duration) -> bool {
+        check.is_none_or(|check| !check.running && check.at.elapsed() >= interval)
     }
 }
 
-enum Ended {
+enum FinishedServerCheck {
     Probe(ServerId),
-    Consultation(ServerId, Option<DeclaredDown>),
+    Consultation(ServerId, Option<DownDeclaration>),
 }
 
 /// The `ServerDown` entry was applied, `after` this long without contact.
-struct DeclaredDown {
+struct DownDeclaration {
     after: Duration,
 }
 
-impl Detection {
-    fn new(node: App, lookout: Arc<HealthMonitor>) -> Self {
-        let (counts, journal) = (Counts::new(&node.metrics), ServerJournal::new(&node.metrics));
+impl FailureDetector {
+    fn new(node: SharedNode, health_monitor: Arc<HealthMonitor>) -> Self {
+        let (counts, journal) = (DetectionMetrics::new(&node.metrics), ServerJournal::new(&node.metrics));
         let (probes, consultations, tasks) = (BTreeMap::new(), BTreeMap::new(), TaskSet::new());
-        Self { node, lookout, counts, journal, probes, consultations, tasks }
+        Self { node, health_monitor, counts, journal, probes, consultations, tasks }
     }
 
     async fn step(&mut self) {
@@ -143,69 +143,69 @@ impl Detection {
                 return;
             }
         };
-        self.node.latest_servers.note(&servers);
+        self.node.latest_servers.update(&servers);
         // `servers` is sorted by id.
         let known = |id: &ServerId| servers.binary_search_by_key(id, |server| server.server_id).is_ok();
-        self.node.servers.keep_only(|id| known(&id));
-        self.probes.retain(|id, work| work.running || known(id));
-        self.consultations.retain(|id, work| work.running || known(id));
+        self.node.servers.retain(|id| known(&id));
+        self.probes.retain(|id, check| check.running || known(id));
+        self.consultations.retain(|id, check| check.running || known(id));
 
-        let refusals = self.node.servers.refusals();
-        self.journal.look(&servers, &refusals, |server| self.node.servers.is_suspect(server.server_id));
+        let refusals = self.node.servers.write_errors();
+        self.journal.record_changes(&servers, &refusals, |server| self.node.servers.is_suspect(server.server_id));
         let status = self.node.handle().status();
-        let leads = status.leader == Some(status.node_id);
+        let is_leader = status.leader == Some(status.node_id);
         let mut suspects = 0;
         for server in servers.iter().filter(|server| server.is_serving()) {
-            let sighting = self.node.servers.look_at(server);
-            if !sighting.suspect {
+            let liveness = self.node.servers.update_liveness(server);
+            if !liveness.suspect {
                 continue;
             }
             suspects += 1;
-            self.probe(server, if sighting.confirmed { PROBE_AGAIN } else { PROBE_NEW });
-            if leads && sighting.heard.elapsed() >= self.node.settings.dead_after {
-                self.consult(server, sighting.heard);
+            self.probe(server, if liveness.confirmed { PROBE_INTERVAL } else { NEW_SUSPECT_PROBE_INTERVAL });
+            if is_leader && liveness.last_contact.elapsed() >= self.node.settings.dead_after {
+                self.consult(server, liveness.last_contact);
             }
         }
         self.counts.suspect.set(suspects);
     }
 
-    fn probe(&mut self, server: &Server, gap: Duration) {
+    fn probe(&mut self, server: &Server, interval: Duration) {
         let (server_id, epoch) = (server.server_id, server.epoch);
-        if !Work::may_begin(self.probes.get(&server_id), gap) {
+        if !ServerCheckState::may_begin(self.probes.get(&server_id), interval) {
             return;
         }
-        self.probes.insert(server_id, Work { running: true, at: Instant::now() });
-        let (node, lookout) = (self.node.clone(), self.lookout.clone());
+        self.probes.insert(server_id, ServerCheckState { running: true, at: Instant::now() });
+        let (node, health_monitor) = (self.node.clone(), self.health_monitor.clone());
         self.tasks.spawn(async move {
-            lookout.look(node.handle(), ReachCall { server_id, epoch }).await;
-            Ended::Probe(server_id)
+            health_monitor.probe(node.handle(), ReachCall { server_id, epoch }).await;
+            FinishedServerCheck::Probe(server_id)
         });
     }
 
-    fn consult(&mut self, server: &Server, heard: Instant) {
+    fn consult(&mut self, server: &Server, last_contact: Instant) {
         let server_id = server.server_id;
-        if !Work::may_begin(self.consultations.get(&server_id), CONSULT_AGAIN) {
+        if !ServerCheckState::may_begin(self.consultations.get(&server_id), CONSULT_INTERVAL) {
             return;
         }
-        self.consultations.insert(server_id, Work { running: true, at: Instant::now() });
-        let (node, lookout) = (self.node.clone(), self.lookout.clone());
+        self.consultations.insert(server_id, ServerCheckState { running: true, at: Instant::now() });
+        let (node, health_monitor) = (self.node.clone(), self.health_monitor.clone());
         let down = command::ServerDown { server_id, epoch: server.epoch, incarnation: server.incarnation };
         self.tasks.spawn(async move {
-            let declared = consult(&node, &lookout, down, heard).await;
-            Ended::Consultation(server_id, declared)
+            let declared = consult(&node, &health_monitor, down, last_contact).await;
+            FinishedServerCheck::Consultation(server_id, declared)
         });
     }
 
-    fn ended(&mut self, ended: &Ended) {
-        let over = Work { running: false, at: Instant::now() };
-        match ended {
-            Ended::Probe(server_id) => {
-                self.probes.insert(*server_id, over);
+    fn finished(&mut self, finished: &FinishedServerCheck) {
+        let idle = ServerCheckState { running: false, at: Instant::now() };
+        match finished {
+            FinishedServerCheck::Probe(server_id) => {
+                self.probes.insert(*server_id, idle);
             }
-            Ended::Consultation(server_id, declared) => {
-                self.consultations.insert(*server_id, over);
+            FinishedServerCheck::Consultation(server_id, declared) => {
+                self.consultations.insert(*server_id, idle);
                 if let Some(declared) = declared {
-                    RarePath::ServerDeclaredDown.reached();
+                    DirectoryRarePath::ServerDeclaredDown.reached();
                     self.counts.down.inc();
                     self.counts.seconds.observe(declared.after.as_secs_f64());
                 }
@@ -216,15 +216,15 @@ impl Detection {
 
 /// Polls the nodes about one server, and declares it down if a quorum cannot reach it.
 async fn consult(
-    node: &App,
-    lookout: &HealthMonitor,
+    node: &SharedNode,
+    health_monitor: &HealthMonitor,
     down: command::ServerDown,
-    heard: Instant,
-) -> Option<DeclaredDown> {
+    last_contact: Instant,
+) -> Option<DownDeclaration> {
     let (server_id, epoch) = (down.server_id, down.epoch);
-    let poll = consult::consult(node.handle(), lookout, server_id, epoch).await;
-    let silent_ms = u64::try_from(heard.elapsed().as_millis()).unwrap_or(u64::MAX);
-    if !poll.condemns() {
+    let poll = consult::consult(node.handle(), health_monitor, server_id, epoch).await;
+    let silent_ms = u64::try_from(last_contact.elapsed().as_millis()).unwrap_or(u64::MAX);
+    if !poll.is_down() {
         tracing::info!(
             %server_id,
             %epoch,
@@ -237,7 +237,7 @@ async fn consult(
     let proposal = Proposal::new(Command::ServerDown(down));
     match node.handle().propose(proposal).await {
         Ok(Ok(_)) => {
-            let after = heard.elapsed();
+            let after = last_contact.elapsed();
             tracing::warn!(
                 %server_id,
                 %epoch,
@@ -245,7 +245,7 @@ async fn consult(
                 %poll,
                 "declared a file server down: a quorum of directory nodes cannot reach it"
             );
-            Some(DeclaredDown { after })
+            Some(DownDeclaration { after })
         }
         // The server is already down, or has registered again.
         Ok(Err(rejection)) => {

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use ringmaster_consensus::{Handle, QueryKind};
+use ringmaster_consensus::{ConsensusHandle, QueryKind};
 use ringmaster_domain::query;
 use ringmaster_domain::{Epoch, ServerId};
 
-pub use probe::Allegiance;
-pub(crate) use probe::Prober;
+pub(crate) use probe::FileServerProber;
+pub use probe::ServerAffiliation;
 pub(crate) use watch::{ServerWatch, address};
 
 /// Asks a node whether it reaches a file server.
@@ -36,26 +36,26 @@ pub(crate) enum ReachReply {
 /// Checks whether file servers are reachable, for this node and on behalf of other nodes.
 pub(crate) struct HealthMonitor {
     pub(crate) servers: Arc<ServerWatch>,
-    pub(crate) prober: Prober,
+    pub(crate) prober: FileServerProber,
 }
 
 impl HealthMonitor {
-    pub(crate) fn new(servers: Arc<ServerWatch>, prober: Prober) -> Self {
+    pub(crate) fn new(servers: Arc<ServerWatch>, prober: FileServerProber) -> Self {
         Self { servers, prober }
     }
 
     /// Whether this node can reach the server. A heartbeat within the last two periods suffices; otherwise the server
     /// is probed. Takes little more than a second at most.
-    pub(crate) async fn answer(&self, handle: &Handle, call: ReachCall) -> ReachReply {
-        if self.servers.heard_lately(call.server_id, call.epoch) {
+    pub(crate) async fn check_reachability(&self, handle: &ConsensusHandle, call: ReachCall) -> ReachReply {
+        if self.servers.has_recent_heartbeat(call.server_id, call.epoch) {
             ReachReply::Reached
         } else {
-            self.look(handle, call).await
+            self.probe(handle, call).await
         }
     }
 
     /// Probes the server and records the result.
-    pub(crate) async fn look(&self, handle: &Handle, call: ReachCall) -> ReachReply {
+    pub(crate) async fn probe(&self, handle: &ConsensusHandle, call: ReachCall) -> ReachReply {
         let ReachCall { server_id, epoch } = call;
         // Use the address in this node's own state, because one supplied by the caller could not be trusted.
         let known = handle.read_local_as(QueryKind::Job, move |store| query::server(store, server_id)).await;
@@ -67,11 +67,11 @@ impl HealthMonitor {
         }
         match self.prober.probe(cluster_id, &address(&server)).await {
             Ok(()) => {
-                self.servers.reached(server_id, epoch);
+                self.servers.record_probe_success(server_id, epoch);
                 ReachReply::Reached
             }
             Err(cause) => {
-                self.servers.not_reached(server_id, epoch, &cause);
+                self.servers.record_probe_failure(server_id, epoch, &cause);
                 ReachReply::NotReached { cause }
             }
         }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use reqwest::Response;
 
 use ringmaster_client::blobs::ServerAddress;
-use ringmaster_consensus::KnownCluster;
+use ringmaster_consensus::SharedClusterId;
 use ringmaster_domain::{ClusterId, ServerUuid};
-use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
-use ringmaster_protocol::health::{Health, MAX_HEALTH_BYTES};
-use ringmaster_trust::{Credentials, Expected, Identity, Members};
+use ringmaster_protocol::generation::{DIRECTORY_NODES, GenerationStamp};
+use ringmaster_protocol::health::{FileServerHealth, MAX_HEALTH_BYTES};
+use ringmaster_trust::{ExpectedPeer, MemberClients, MemberCredentials, MemberIdentity};
 
 /// Covers connecting and the complete response. File servers are on the same network, and `/healthz` does no disk I/O.
 const DEADLINE: Duration = Duration::from_secs(1);
@@ -18,41 +18,43 @@ const DEADLINE: Duration = Duration::from_secs(1);
 /// The directory that a file server belongs to.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Allegiance {
-    pub stamp: Stamp,
+pub struct ServerAffiliation {
+    pub stamp: GenerationStamp,
     /// The URLs of the directory nodes that the server knows. Only an operator receives them.
     pub nodes: Vec<String>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Prober {
-    members: Members,
+pub(crate) struct FileServerProber {
+    members: MemberClients,
     /// This node's cluster and peer URL.
-    own: OnceLock<(KnownCluster, String)>,
+    origin: OnceLock<(SharedClusterId, String)>,
 }
 
-impl Prober {
-    pub(crate) fn new(credentials: Credentials) -> Self {
+impl FileServerProber {
+    pub(crate) fn new(credentials: MemberCredentials) -> Self {
         // Each probe opens a new connection, because the ability to connect is part of the test.
-        let members = Members::new(credentials, |client| {
+        let members = MemberClients::new(credentials, |client| {
             client.retry(reqwest::retry::never()).connect_timeout(DEADLINE).pool_max_idle_per_host(0)
         });
-        Self { members, own: OnceLock::new() }
+        Self { members, origin: OnceLock::new() }
     }
 
-    /// Names this node's generation and peer URL in every probe from now on. The URL is for a file server that has missed
-    /// the replacement of every node it knew.
-    pub(crate) fn speak_for(&self, cluster: KnownCluster, peer_url: String) {
-        self.own.get_or_init(|| (cluster, peer_url));
+    /// Names this node's generation and peer URL in every probe from now on. The URL is for a file server that has
+    /// missed the replacement of every node it knew.
+    pub(crate) fn set_origin(&self, cluster: SharedClusterId, peer_url: String) {
+        self.origin.get_or_init(|| (cluster, peer_url));
     }
 
     async fn send(&self, uuid: ServerUuid, url: &str) -> Result<Response, String> {
-        let client =
-            self.members.client(Expected::Member(Identity::FileServer(uuid))).map_err(|error| format!("{error:#}"))?;
+        let client = self
+            .members
+            .client(ExpectedPeer::Member(MemberIdentity::FileServer(uuid)))
+            .map_err(|error| format!("{error:#}"))?;
         let mut request = client.get(format!("{}/healthz", url.trim_end_matches('/')));
-        if let Some((cluster, peer_url)) = self.own.get() {
+        if let Some((cluster, peer_url)) = self.origin.get() {
             request = request.header(DIRECTORY_NODES, peer_url);
-            for (name, value) in Stamp::new(cluster.get(), cluster.generation()).headers() {
+            for (name, value) in GenerationStamp::new(cluster.get(), cluster.generation()).headers() {
                 request = request.header(name, value);
             }
         }
@@ -64,22 +66,27 @@ impl Prober {
     ///
     /// # Errors
     /// Why that server did not respond.
-    pub(crate) async fn generation(&self, uuid: ServerUuid, url: &str) -> Result<Option<Allegiance>, String> {
+    pub(crate) async fn generation(&self, uuid: ServerUuid, url: &str) -> Result<Option<ServerAffiliation>, String> {
         let response = tokio::time::timeout(DEADLINE, self.send(uuid, url)).await;
         let response = response.map_err(|_| format!("no response within {} s", DEADLINE.as_secs()))??;
-        let stamp = Stamp::read(|name| response.headers().get(name).map(|value| value.as_bytes()))?;
+        let stamp = GenerationStamp::read(|name| response.headers().get(name).map(|value| value.as_bytes()))?;
         let nodes = response.headers().get(DIRECTORY_NODES).and_then(|nodes| nodes.to_str().ok()).unwrap_or_default();
-        Ok(stamp.map(|stamp| Allegiance { stamp, nodes: nodes.split_whitespace().map(str::to_owned).collect() }))
+        Ok(stamp.map(|stamp| ServerAffiliation { stamp, nodes: nodes.split_whitespace().map(str::to_owned).collect() }))
     }
 
     /// Fetches the health of the file server `uuid` at `url`. The certificate of any other server is rejected.
     ///
     /// # Errors
     /// When that server gives no valid response within `timeout`.
-    pub(crate) async fn ask(&self, uuid: ServerUuid, url: &str, patience: Duration) -> Result<Health, String> {
-        let asking = async { health(self.send(uuid, url).await?).await };
-        let answered = tokio::time::timeout(patience, asking).await;
-        answered.map_err(|_| format!("no response within {} s", patience.as_secs()))?
+    pub(crate) async fn fetch_health(
+        &self,
+        uuid: ServerUuid,
+        url: &str,
+        timeout: Duration,
+    ) -> Result<FileServerHealth, String> {
+        let request = async { health(self.send(uuid, url).await?).await };
+        let result = tokio::time::timeout(timeout, request).await;
+        result.map_err(|_| format!("no response within {} s", timeout.as_secs()))?
     }
 
     /// Checks that the expected server responds at the address. Takes a second at most.
@@ -87,7 +94,7 @@ impl Prober {
     /// # Errors
     /// When the server is unreachable, or the response is from another server or epoch.
     pub(crate) async fn probe(&self, cluster_id: ClusterId, at: &ServerAddress) -> Result<(), String> {
-        let health = self.ask(at.uuid, &at.url, DEADLINE).await?;
+        let health = self.fetch_health(at.uuid, &at.url, DEADLINE).await?;
         if (health.cluster_id, health.server_id) != (Some(cluster_id), Some(at.server_id)) {
             return Err("a different server responds at its address".to_owned());
         }
@@ -99,13 +106,13 @@ impl Prober {
     }
 }
 
-async fn health(mut answer: Response) -> Result<Health, String> {
-    if !answer.status().is_success() {
-        return Err(format!("it responded with {}", answer.status()));
+async fn health(mut response: Response) -> Result<FileServerHealth, String> {
+    if !response.status().is_success() {
+        return Err(format!("it responded with {}", response.status()));
     }
     let mut body = Vec::new();
-    while let Some(piece) = answer.chunk().await.map_err(|error| ringmaster_trust::why(&error))? {
-        body.extend_from_slice(&piece);
+    while let Some(chunk) = response.chunk().await.map_err(|error| ringmaster_trust::describe_http_error(&error))? {
+        body.extend_from_slice(&chunk);
         if body.len() > MAX_HEALTH_BYTES {
             return Err("the process at its address is not a file server".to_owned());
         }

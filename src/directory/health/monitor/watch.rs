@@ -19,7 +19,7 @@ use ringmaster_protocol::registration::HeartbeatRequest;
 /// How many heartbeats in a row may be missed before the server is suspect.
 const MISSED_HEARTBEATS: u32 = 3;
 /// How long space pressure lasts after a file was rejected for lack of space.
-const ROOM_WANTED: Duration = Duration::from_secs(120);
+const SPACE_PRESSURE_DURATION: Duration = Duration::from_secs(120);
 /// A heartbeat up to this many periods old proves that the server is reachable.
 const RECENT_HEARTBEATS: u32 = 2;
 
@@ -32,73 +32,73 @@ pub(crate) fn address(server: &Server) -> ServerAddress {
 #[derive(Debug)]
 pub(crate) struct ServerWatch {
     heartbeat: Duration,
-    since: Instant,
-    seen: Mutex<BTreeMap<ServerId, Sight>>,
+    started_at: Instant,
+    observations: Mutex<BTreeMap<ServerId, ServerObservation>>,
     /// The data directory that each server last reported. It is retained after a failure, when it is needed most.
     paths: Mutex<BTreeMap<ServerId, String>>,
     wake: Notify,
     /// When a file was last rejected for lack of space.
-    room_wanted: Mutex<Option<Instant>>,
+    out_of_space_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Clone, Debug)]
-struct Sight {
+struct ServerObservation {
     epoch: Epoch,
     /// When the server last came up or went down, according to its record.
     changed_at: ClusterTime,
     /// The last heartbeat or successful probe. Initially the time when this node learned of the state change, which
     /// gives a newly admitted server time to send a heartbeat.
-    heard: Instant,
+    last_contact: Instant,
     heartbeat: Option<(Instant, HeartbeatRequest)>,
     /// The client load reported with the last heartbeat, in percent.
     load: u8,
     /// Why the server's disk refused a write since the last contact.
-    refusal: Option<String>,
+    write_error: Option<String>,
     /// Why a call failed since the last contact.
-    failed: Option<String>,
+    failure: Option<String>,
     /// Whether the suspicion has been logged.
-    told: bool,
+    is_logged: bool,
     /// Whether a probe has failed since the last contact.
     confirmed: bool,
 }
 
 /// The failure detector's view of one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Sighting {
+pub(crate) struct ServerLiveness {
     pub(crate) suspect: bool,
     /// Whether a probe has failed since the last contact.
     pub(crate) confirmed: bool,
     /// The last heartbeat or successful probe.
-    pub(crate) heard: Instant,
+    pub(crate) last_contact: Instant,
 }
 
 impl ServerWatch {
     pub(crate) fn new(heartbeat: Duration) -> Self {
         Self {
             heartbeat,
-            since: Instant::now(),
-            seen: Mutex::default(),
+            started_at: Instant::now(),
+            observations: Mutex::default(),
             paths: Mutex::default(),
             wake: Notify::new(),
-            room_wanted: Mutex::default(),
+            out_of_space_at: Mutex::default(),
         }
     }
 
     /// Records a heartbeat. The caller has checked its epoch against the replicated state.
-    pub(crate) fn heard(&self, heartbeat: HeartbeatRequest, load: Option<u8>) {
+    pub(crate) fn record_heartbeat(&self, heartbeat: HeartbeatRequest, load: Option<u8>) {
         let (server_id, epoch, now) = (heartbeat.server_id, heartbeat.epoch, Instant::now());
-        let mut seen = self.seen();
-        let sight = self.sight(&mut seen, server_id, now);
-        if sight.epoch > epoch {
+        let mut observations = self.observations();
+        let observation = self.observation(&mut observations, server_id, now);
+        if observation.epoch > epoch {
             return;
         }
         // Releases before 0.3.0 report only whether they are idle.
-        sight.load = load.unwrap_or(if heartbeat.is_idle { 0 } else { 100 });
-        sight.heartbeat = Some((now, heartbeat));
-        sight.alive(server_id, epoch, now, "a heartbeat arrived");
+        observation.load = load.unwrap_or(if heartbeat.is_idle { 0 } else { 100 });
+        observation.heartbeat = Some((now, heartbeat));
+        observation.record_contact(server_id, epoch, now, "a heartbeat arrived");
     }
 
-    pub(crate) fn note_path(&self, server_id: ServerId, path: Option<&str>) {
+    pub(crate) fn record_path(&self, server_id: ServerId, path: Option<&str>) {
         if let Some(path) = path {
             path.clone_into(self.paths().entry(server_id).or_default());
         }
@@ -113,35 +113,35 @@ impl ServerWatch {
         self.paths.lock()
     }
 
-    pub(super) fn reached(&self, server_id: ServerId, epoch: Epoch) {
+    pub(super) fn record_probe_success(&self, server_id: ServerId, epoch: Epoch) {
         let now = Instant::now();
-        let mut seen = self.seen();
-        let sight = self.sight(&mut seen, server_id, now);
-        if sight.epoch == epoch {
-            sight.alive(server_id, epoch, now, "a probe reached it");
+        let mut observations = self.observations();
+        let observation = self.observation(&mut observations, server_id, now);
+        if observation.epoch == epoch {
+            observation.record_contact(server_id, epoch, now, "a probe reached it");
         }
     }
 
-    pub(super) fn not_reached(&self, server_id: ServerId, epoch: Epoch, cause: &str) {
-        let mut seen = self.seen();
-        let sight = self.sight(&mut seen, server_id, self.since);
-        if sight.epoch == epoch && !sight.confirmed {
-            sight.confirmed = true;
-            sight.failed.get_or_insert_with(|| cause.to_owned());
-            sight.tell(server_id);
-            let silent_ms = millis(sight.heard.elapsed());
+    pub(super) fn record_probe_failure(&self, server_id: ServerId, epoch: Epoch, cause: &str) {
+        let mut observations = self.observations();
+        let observation = self.observation(&mut observations, server_id, self.started_at);
+        if observation.epoch == epoch && !observation.confirmed {
+            observation.confirmed = true;
+            observation.failure.get_or_insert_with(|| cause.to_owned());
+            observation.log_suspicion(server_id);
+            let silent_ms = millis(observation.last_contact.elapsed());
             tracing::info!(%server_id, %epoch, silent_ms, cause, "the probe of a suspect file server also failed");
         }
     }
 
     /// Records a failed or interrupted call. The server is probed at once, and avoided until it responds again.
-    pub(crate) fn suspect(&self, server_id: ServerId, cause: &str) {
-        let mut seen = self.seen();
-        let sight = self.sight(&mut seen, server_id, self.since);
-        if sight.failed.is_none() {
-            sight.failed = Some(cause.to_owned());
-            sight.tell(server_id);
-            drop(seen);
+    pub(crate) fn mark_suspect(&self, server_id: ServerId, cause: &str) {
+        let mut observations = self.observations();
+        let observation = self.observation(&mut observations, server_id, self.started_at);
+        if observation.failure.is_none() {
+            observation.failure = Some(cause.to_owned());
+            observation.log_suspicion(server_id);
+            drop(observations);
             self.wake();
         }
     }
@@ -158,53 +158,58 @@ impl ServerWatch {
 
     /// A server without observations becomes suspect a few heartbeat periods after this node's start.
     pub(crate) fn is_suspect(&self, server_id: ServerId) -> bool {
-        self.seen().get(&server_id).map_or(self.since.elapsed() > self.patience(), |sight| self.doubts(sight))
+        self.observations()
+            .get(&server_id)
+            .map_or(self.started_at.elapsed() > self.suspicion_timeout(), |observation| {
+                self.is_unresponsive(observation)
+            })
     }
 
     /// The last heartbeat of a server, if it is recent.
-    pub(crate) fn last(&self, server_id: ServerId) -> Option<HeartbeatRequest> {
-        let seen = self.seen();
-        let (at, heartbeat) = seen.get(&server_id)?.heartbeat.as_ref()?;
-        (at.elapsed() <= self.patience()).then(|| heartbeat.clone())
+    pub(crate) fn last_heartbeat(&self, server_id: ServerId) -> Option<HeartbeatRequest> {
+        let observations = self.observations();
+        let (at, heartbeat) = observations.get(&server_id)?.heartbeat.as_ref()?;
+        (at.elapsed() <= self.suspicion_timeout()).then(|| heartbeat.clone())
     }
 
     /// The clients' load on a server in percent, if its last heartbeat is recent.
     pub(crate) fn load(&self, server_id: ServerId) -> Option<u8> {
-        let seen = self.seen();
-        let sight = seen.get(&server_id)?;
-        (sight.heartbeat.as_ref()?.0.elapsed() <= self.patience()).then_some(sight.load)
+        let observations = self.observations();
+        let observation = observations.get(&server_id)?;
+        (observation.heartbeat.as_ref()?.0.elapsed() <= self.suspicion_timeout()).then_some(observation.load)
     }
 
     /// Records that a server's disk refused a write. The server's next heartbeat confirms or clears the error.
-    pub(crate) fn refused(&self, server_id: ServerId, cause: &str) {
-        let mut seen = self.seen();
-        let sight = self.sight(&mut seen, server_id, self.since);
-        sight.refusal.get_or_insert_with(|| cause.to_owned());
+    pub(crate) fn record_write_error(&self, server_id: ServerId, cause: &str) {
+        let mut observations = self.observations();
+        let observation = self.observation(&mut observations, server_id, self.started_at);
+        observation.write_error.get_or_insert_with(|| cause.to_owned());
     }
 
     /// The reason, if the server's disk is known to refuse writes.
-    pub(crate) fn refusal(&self, server_id: ServerId) -> Option<String> {
-        let seen = self.seen();
-        let sight = seen.get(&server_id)?;
-        let told = sight.heartbeat.as_ref().and_then(|(_, heartbeat)| heartbeat.refusal.clone());
-        told.or_else(|| sight.refusal.clone())
+    pub(crate) fn write_error(&self, server_id: ServerId) -> Option<String> {
+        let observations = self.observations();
+        let observation = observations.get(&server_id)?;
+        let reported = observation.heartbeat.as_ref().and_then(|(_, heartbeat)| heartbeat.refusal.clone());
+        reported.or_else(|| observation.write_error.clone())
     }
 
     /// All servers whose disks are known to refuse writes, with the reasons.
-    pub(crate) fn refusals(&self) -> BTreeMap<ServerId, String> {
-        let known: Vec<ServerId> = self.seen().keys().copied().collect();
-        known.into_iter().filter_map(|id| Some((id, self.refusal(id)?))).collect()
+    pub(crate) fn write_errors(&self) -> BTreeMap<ServerId, String> {
+        let known: Vec<ServerId> = self.observations().keys().copied().collect();
+        known.into_iter().filter_map(|id| Some((id, self.write_error(id)?))).collect()
     }
 
     /// Whether the server should receive no new data.
     pub(crate) fn is_unfit(&self, server_id: ServerId) -> bool {
-        self.is_suspect(server_id) || self.refusal(server_id).is_some()
+        self.is_suspect(server_id) || self.write_error(server_id).is_some()
     }
 
     /// Whether a heartbeat of this epoch came within the last two periods.
-    pub(crate) fn heard_lately(&self, server_id: ServerId, epoch: Epoch) -> bool {
-        let seen = self.seen();
-        let Some((at, heartbeat)) = seen.get(&server_id).and_then(|sight| sight.heartbeat.as_ref()) else {
+    pub(crate) fn has_recent_heartbeat(&self, server_id: ServerId, epoch: Epoch) -> bool {
+        let observations = self.observations();
+        let Some((at, heartbeat)) = observations.get(&server_id).and_then(|observation| observation.heartbeat.as_ref())
+        else {
             return false;
         };
         heartbeat.epoch == epoch && at.elapsed() <= self.heartbeat * RECENT_HEARTBEATS
@@ -212,105 +217,112 @@ impl ServerWatch {
 
     /// Merges the replicated record of a server that is up or draining, and returns its liveness. Logs a suspicion
     /// caused by missing heartbeats.
-    pub(crate) fn look_at(&self, server: &Server) -> Sighting {
+    pub(crate) fn update_liveness(&self, server: &Server) -> ServerLiveness {
         let (server_id, now) = (server.server_id, Instant::now());
-        let mut seen = self.seen();
-        let sight = self.sight(&mut seen, server_id, now);
-        if sight.epoch < server.epoch {
-            *sight = Sight::new(server.epoch, now);
+        let mut observations = self.observations();
+        let observation = self.observation(&mut observations, server_id, now);
+        if observation.epoch < server.epoch {
+            *observation = ServerObservation::new(server.epoch, now);
         }
-        if sight.changed_at < server.changed_at {
+        if observation.changed_at < server.changed_at {
             // After an announced restart a server returns in the same epoch. Its downtime must not make it suspect.
-            sight.renew(now);
-            sight.changed_at = server.changed_at;
+            observation.reset(now);
+            observation.changed_at = server.changed_at;
         }
-        let suspect = self.doubts(sight);
+        let suspect = self.is_unresponsive(observation);
         if suspect {
-            sight.tell(server_id);
+            observation.log_suspicion(server_id);
         }
-        Sighting { suspect, confirmed: sight.confirmed, heard: sight.heard }
+        ServerLiveness { suspect, confirmed: observation.confirmed, last_contact: observation.last_contact }
     }
 
     /// Forgets removed servers.
-    pub(crate) fn keep_only(&self, known: impl Fn(ServerId) -> bool) {
-        self.seen().retain(|server_id, _| known(*server_id));
+    pub(crate) fn retain(&self, known: impl Fn(ServerId) -> bool) {
+        self.observations().retain(|server_id, _| known(*server_id));
         self.paths().retain(|server_id, _| known(*server_id));
     }
 
     /// Records that a file was rejected for lack of space.
-    pub(crate) fn room_is_wanted(&self) {
-        *self.room_wanted.lock() = Some(Instant::now());
+    pub(crate) fn record_space_pressure(&self) {
+        *self.out_of_space_at.lock() = Some(Instant::now());
     }
 
     /// Whether a file was recently rejected for lack of space, so that a retry is likely.
-    pub(crate) fn is_room_wanted(&self) -> bool {
-        let at = *self.room_wanted.lock();
-        at.is_some_and(|at| at.elapsed() < tuned_delay("pressure after a refusal", ROOM_WANTED, 5_000..=20_000))
+    pub(crate) fn has_space_pressure(&self) -> bool {
+        let at = *self.out_of_space_at.lock();
+        at.is_some_and(|at| {
+            at.elapsed() < tuned_delay("pressure after a refusal", SPACE_PRESSURE_DURATION, 5_000..=20_000)
+        })
     }
 
     /// How long the silence of a server may last before it is suspect.
-    fn patience(&self) -> Duration {
+    fn suspicion_timeout(&self) -> Duration {
         self.heartbeat * MISSED_HEARTBEATS
     }
 
-    fn doubts(&self, sight: &Sight) -> bool {
-        sight.failed.is_some() || sight.heard.elapsed() > self.patience()
+    fn is_unresponsive(&self, observation: &ServerObservation) -> bool {
+        observation.failure.is_some() || observation.last_contact.elapsed() > self.suspicion_timeout()
     }
 
-    fn sight<'a>(&self, seen: &'a mut BTreeMap<ServerId, Sight>, server_id: ServerId, heard: Instant) -> &'a mut Sight {
-        seen.entry(server_id).or_insert_with(|| Sight::new(Epoch(0), heard))
+    fn observation<'a>(
+        &self,
+        observations: &'a mut BTreeMap<ServerId, ServerObservation>,
+        server_id: ServerId,
+        last_contact: Instant,
+    ) -> &'a mut ServerObservation {
+        observations.entry(server_id).or_insert_with(|| ServerObservation::new(Epoch(0), last_contact))
     }
 
-    fn seen(&self) -> MutexGuard<'_, BTreeMap<ServerId, Sight>> {
-        self.seen.lock()
+    fn observations(&self) -> MutexGuard<'_, BTreeMap<ServerId, ServerObservation>> {
+        self.observations.lock()
     }
 }
 
-impl Sight {
-    fn new(epoch: Epoch, heard: Instant) -> Self {
+impl ServerObservation {
+    fn new(epoch: Epoch, last_contact: Instant) -> Self {
         let changed_at = ClusterTime(0);
         Self {
             epoch,
             changed_at,
-            heard,
+            last_contact,
             heartbeat: None,
             load: 0,
-            refusal: None,
-            failed: None,
-            told: false,
+            write_error: None,
+            failure: None,
+            is_logged: false,
             confirmed: false,
         }
     }
 
     /// Clears suspicion and errors, and keeps the last heartbeat.
-    fn renew(&mut self, now: Instant) {
+    fn reset(&mut self, now: Instant) {
         let (changed_at, heartbeat) = (self.changed_at, self.heartbeat.take());
         *self = Self { changed_at, heartbeat, load: self.load, ..Self::new(self.epoch, now) };
     }
 
-    fn alive(&mut self, server_id: ServerId, epoch: Epoch, now: Instant, sign: &str) {
+    fn record_contact(&mut self, server_id: ServerId, epoch: Epoch, now: Instant, sign: &str) {
         if self.heartbeat.as_ref().is_some_and(|(_, last)| last.stops && last.epoch == epoch) {
             // The server is running, but accepts no new data until it has restarted.
-            (self.epoch, self.heard) = (epoch, now);
-            self.failed.get_or_insert_with(|| "it is shutting down".to_owned());
-            self.tell(server_id);
+            (self.epoch, self.last_contact) = (epoch, now);
+            self.failure.get_or_insert_with(|| "it is shutting down".to_owned());
+            self.log_suspicion(server_id);
             return;
         }
-        if self.told {
-            let silent_ms = millis(now.saturating_duration_since(self.heard));
+        if self.is_logged {
+            let silent_ms = millis(now.saturating_duration_since(self.last_contact));
             tracing::info!(%server_id, %epoch, silent_ms, sign, "file server responds again");
         }
         self.epoch = epoch;
-        self.renew(now);
+        self.reset(now);
     }
 
-    fn tell(&mut self, server_id: ServerId) {
-        if self.told {
+    fn log_suspicion(&mut self, server_id: ServerId) {
+        if self.is_logged {
             return;
         }
-        self.told = true;
-        let (epoch, silent_ms) = (self.epoch, millis(self.heard.elapsed()));
-        let reason = self.failed.as_deref().unwrap_or("its heartbeats are missing");
+        self.is_logged = true;
+        let (epoch, silent_ms) = (self.epoch, millis(self.last_contact.elapsed()));
+        let reason = self.failure.as_deref().unwrap_or("its heartbeats are missing");
         tracing::warn!(%server_id, %epoch, silent_ms, reason, "file server is suspect and receives no new data");
     }
 }
@@ -325,18 +337,18 @@ mod tests {
     use ringmaster_domain::ServerUuid;
 
     #[test]
-    fn a_server_that_returns_in_its_epoch_is_not_held_to_the_silence_before() {
+    fn return_in_the_same_epoch_clears_suspicion() {
         let watch = ServerWatch::new(Duration::from_millis(1));
         let mut server = Server::new(ServerId(1), ServerUuid(1), ClusterTime(5));
-        watch.look_at(&server);
-        watch.not_reached(server.server_id, server.epoch, "refused");
-        let before = watch.look_at(&server);
+        watch.update_liveness(&server);
+        watch.record_probe_failure(server.server_id, server.epoch, "refused");
+        let before = watch.update_liveness(&server);
         assert!(before.suspect && before.confirmed);
         std::thread::sleep(Duration::from_millis(5));
-        assert_eq!(watch.look_at(&server).heard, before.heard, "its silence goes on");
+        assert_eq!(watch.update_liveness(&server).last_contact, before.last_contact, "its silence goes on");
 
         server.changed_at = ClusterTime(6);
-        let after = watch.look_at(&server);
-        assert!(!after.confirmed && after.heard > before.heard);
+        let after = watch.update_liveness(&server);
+        assert!(!after.confirmed && after.last_contact > before.last_contact);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Wish;
+use super::PlacementSpec;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{BlobId, ClusterTime, Epoch, ServerId, ServerUuid};
 
@@ -15,8 +15,8 @@ pub const RENEW_EVERY: Duration = Duration::from_secs(20);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlacerCall {
     Place(PlacementRequest),
-    Renew(Renew),
-    Release(Release),
+    Renew(RenewPlacement),
+    Release(ReleasePlacement),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,19 +30,19 @@ pub struct PlacementRequest {
 
 /// The upload is still running.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Renew {
+pub struct RenewPlacement {
     pub blob_id: BlobId,
 }
 
 /// The outcome of the upload is known.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Release {
+pub struct ReleasePlacement {
     pub blob_id: BlobId,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlacerReply {
-    Placement(PlacementAnswer),
+    Placement(PlacementResponse),
     /// The reply to `Renew` or `Release`: whether the lease existed.
     Known(bool),
     /// The called node is not the leader.
@@ -50,10 +50,10 @@ pub enum PlacerReply {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PlacementAnswer {
+pub enum PlacementResponse {
     Placed {
         /// The primary first.
-        targets: Vec<Target>,
+        targets: Vec<PlacementTarget>,
         /// The leader's cluster time, from which the age of the receipts counts; milliseconds.
         placed_at: u64,
     },
@@ -65,39 +65,39 @@ pub enum PlacementAnswer {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
+pub struct PlacementTarget {
     pub server_id: ServerId,
     pub epoch: Epoch,
     pub uuid: ServerUuid,
     pub url: String,
 }
 
-impl From<Wish> for PlacementRequest {
-    fn from(Wish { blob_id, size_hint, excluded }: Wish) -> Self {
+impl From<PlacementSpec> for PlacementRequest {
+    fn from(PlacementSpec { blob_id, size_hint, excluded }: PlacementSpec) -> Self {
         Self { blob_id, size_hint, excluded: excluded.into_iter().collect() }
     }
 }
 
-impl From<PlacementRequest> for Wish {
+impl From<PlacementRequest> for PlacementSpec {
     fn from(PlacementRequest { blob_id, size_hint, excluded }: PlacementRequest) -> Self {
         Self { blob_id, size_hint, excluded: excluded.into_iter().collect() }
     }
 }
 
-impl PlacementAnswer {
+impl PlacementResponse {
     pub fn placed(targets: &[ServerAddress], placed_at: ClusterTime) -> Self {
-        Self::Placed { targets: targets.iter().map(Target::from).collect(), placed_at: placed_at.0 }
+        Self::Placed { targets: targets.iter().map(PlacementTarget::from).collect(), placed_at: placed_at.0 }
     }
 }
 
-impl From<&ServerAddress> for Target {
+impl From<&ServerAddress> for PlacementTarget {
     fn from(at: &ServerAddress) -> Self {
         Self { server_id: at.server_id, epoch: at.epoch, uuid: at.uuid, url: at.url.clone() }
     }
 }
 
-impl From<Target> for ServerAddress {
-    fn from(Target { server_id, epoch, uuid, url }: Target) -> Self {
+impl From<PlacementTarget> for ServerAddress {
+    fn from(PlacementTarget { server_id, epoch, uuid, url }: PlacementTarget) -> Self {
         Self { server_id, epoch, uuid, url }
     }
 }

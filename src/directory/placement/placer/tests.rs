@@ -10,15 +10,15 @@ use ringmaster_domain::{ClusterTime, ServerUuid};
 use ringmaster_platform::clock::Clock;
 
 #[derive(Clone, Default)]
-struct Hand(Arc<AtomicU64>);
+struct ManualClock(Arc<AtomicU64>);
 
-impl Hand {
+impl ManualClock {
     fn advance(&self, by: Duration) {
         self.0.fetch_add(u64::try_from(by.as_millis()).expect("short"), Ordering::SeqCst);
     }
 }
 
-impl Clock for Hand {
+impl Clock for ManualClock {
     fn monotonic(&self) -> Duration {
         Duration::from_millis(self.0.load(Ordering::SeqCst))
     }
@@ -32,9 +32,9 @@ impl Clock for Hand {
     }
 }
 
-fn ring(servers: u64) -> Ring {
+fn ring(servers: u64) -> RingSnapshot {
     let server = |id| Server::new(ServerId(id), ServerUuid(u128::from(id)), ClusterTime(0));
-    Ring {
+    RingSnapshot {
         copies: 2,
         required_machines: 1,
         order: (1..=servers).map(ServerId).collect(),
@@ -43,7 +43,7 @@ fn ring(servers: u64) -> Ring {
 }
 
 /// Updates the server rows as `apply` does for a new blob.
-fn commit(ring: &mut Ring, targets: &[ServerId]) {
+fn commit(ring: &mut RingSnapshot, targets: &[ServerId]) {
     for (at, id) in targets.iter().enumerate() {
         let server = ring.servers.iter_mut().find(|server| server.server_id == *id).expect("a server of the ring");
         if at == 0 {
@@ -55,29 +55,29 @@ fn commit(ring: &mut Ring, targets: &[ServerId]) {
     }
 }
 
-fn wish(blob: u128) -> Wish {
-    Wish { blob_id: BlobId(blob), size_hint: 10, excluded: BTreeSet::new() }
+fn request(blob: u128) -> PlacementSpec {
+    PlacementSpec { blob_id: BlobId(blob), size_hint: 10, excluded: BTreeSet::new() }
 }
 
-fn placer() -> (Placer, Hand) {
-    let hand = Hand::default();
-    (Placer::new(SharedClock::new(hand.clone())), hand)
+fn placer() -> (Placer, ManualClock) {
+    let clock = ManualClock::default();
+    (Placer::new(SharedClock::new(clock.clone())), clock)
 }
 
 /// Places one blob, based on freshly read rows.
-fn lease(placer: &Placer, wish: &Wish, ring: &Ring) -> Result<Vec<ServerId>, NoPlace> {
-    placer.reading().saw(ring, LevelBy::Files).lease(wish)
+fn lease(placer: &Placer, request: &PlacementSpec, ring: &RingSnapshot) -> Result<Vec<ServerId>, PlacementError> {
+    placer.reading().saw(ring, BalanceMetric::Files).lease(request)
 }
 
 #[test]
-fn what_is_in_flight_counts_until_it_is_released() {
+fn leases_count_until_released() {
     let (placer, _) = placer();
-    let survey = placer.reading().saw(&ring(4), LevelBy::Files);
-    let targets: Vec<_> = (0..4).map(|blob| survey.lease(&wish(blob)).expect("four servers are up")).collect();
+    let survey = placer.reading().saw(&ring(4), BalanceMetric::Files);
+    let targets: Vec<_> = (0..4).map(|blob| survey.lease(&request(blob)).expect("four servers are up")).collect();
     let primaries: BTreeSet<_> = targets.iter().map(|targets| targets[0]).collect();
     assert_eq!(primaries.len(), 4, "four writers at once take four servers");
     for sum in placer.in_flight().values() {
-        assert_eq!(*sum, InFlight { primaries: 1, copies: 2, bytes: 20 });
+        assert_eq!(*sum, InFlightPlacements { primaries: 1, copies: 2, bytes: 20 });
     }
     for blob in 0..4 {
         assert!(placer.release(BlobId(blob)));
@@ -87,18 +87,18 @@ fn what_is_in_flight_counts_until_it_is_released() {
 }
 
 #[test]
-fn a_lease_runs_out_unless_it_is_renewed() {
-    let (placer, hand) = placer();
-    let survey = placer.reading().saw(&ring(2), LevelBy::Files);
+fn lease_expires_unless_renewed() {
+    let (placer, clock) = placer();
+    let survey = placer.reading().saw(&ring(2), BalanceMetric::Files);
     for blob in [1, 2] {
-        survey.lease(&wish(blob)).expect("servers are up");
+        survey.lease(&request(blob)).expect("servers are up");
     }
-    hand.advance(LEASE / 2);
+    clock.advance(LEASE / 2);
     assert!(placer.renew(BlobId(1)));
-    hand.advance(LEASE / 2);
+    clock.advance(LEASE / 2);
     assert!(!placer.renew(BlobId(2)), "it ran out");
     assert!(placer.renew(BlobId(1)));
-    hand.advance(LEASE);
+    clock.advance(LEASE);
     assert!(!placer.release(BlobId(1)), "it ran out");
     assert_eq!(placer.in_flight(), BTreeMap::new());
 }
@@ -106,9 +106,9 @@ fn a_lease_runs_out_unless_it_is_renewed() {
 #[test]
 fn a_second_lease_of_a_blob_replaces_the_first() {
     let (placer, _) = placer();
-    let survey = placer.reading().saw(&ring(3), LevelBy::Files);
-    let first = survey.lease(&wish(1)).expect("servers are up");
-    let without = Wish { excluded: first.iter().copied().collect(), ..wish(1) };
+    let survey = placer.reading().saw(&ring(3), BalanceMetric::Files);
+    let first = survey.lease(&request(1)).expect("servers are up");
+    let without = PlacementSpec { excluded: first.iter().copied().collect(), ..request(1) };
     let second = survey.lease(&without).expect("one server is left");
     assert!(second.iter().all(|id| !first.contains(id)));
     assert_eq!(placer.in_flight().len(), 1, "the first one counts no more");
@@ -119,12 +119,12 @@ fn a_second_lease_of_a_blob_replaces_the_first() {
 /// A blob that was committed after the rows were read is in neither the rows nor the leases, so the survey must count
 /// it.
 #[test]
-fn all_that_are_placed_by_one_reading_spread_evenly() {
+fn placements_from_one_read_spread_evenly() {
     let (placer, _) = placer();
-    let survey = placer.reading().saw(&ring(4), LevelBy::Files);
+    let survey = placer.reading().saw(&ring(4), BalanceMetric::Files);
     let mut primaries = BTreeMap::<ServerId, u64>::new();
     for blob in 0..400 {
-        *primaries.entry(survey.lease(&wish(blob)).expect("servers are up")[0]).or_default() += 1;
+        *primaries.entry(survey.lease(&request(blob)).expect("servers are up")[0]).or_default() += 1;
         assert!(placer.release(BlobId(blob)));
     }
     assert!(primaries.values().all(|count| count.abs_diff(100) <= 1), "{primaries:?}");
@@ -133,58 +133,59 @@ fn all_that_are_placed_by_one_reading_spread_evenly() {
 /// Small files on the same servers share a call and a sync. Single and large files go to the servers with the fewest
 /// files.
 #[test]
-fn small_files_go_together_where_that_makes_next_to_no_difference() {
-    let runs = |wish: fn(u128) -> Wish| {
+fn small_files_share_servers_if_balance_allows() {
+    let runs = |request: fn(u128) -> PlacementSpec| {
         let (placer, _) = placer();
-        let survey = placer.reading().saw(&ring(4), LevelBy::Files);
-        let primaries: Vec<_> = (0..8_000).map(|blob| survey.lease(&wish(blob)).expect("servers are up")[0]).collect();
+        let survey = placer.reading().saw(&ring(4), BalanceMetric::Files);
+        let primaries: Vec<_> =
+            (0..8_000).map(|blob| survey.lease(&request(blob)).expect("servers are up")[0]).collect();
         let count = |id| primaries.iter().filter(|primary| **primary == id).count();
         assert!(primaries.iter().all(|id| count(*id).abs_diff(2_000) <= 16));
         [&primaries[..40], &primaries[7_000..]].map(|part| part.chunk_by(PartialEq::eq).count())
     };
-    assert_eq!(runs(wish)[0], 40);
-    assert!(runs(wish)[1] <= 1_000 / 16 + 2);
-    assert_eq!(runs(|blob| Wish { size_hint: 1 << 20, ..wish(blob) }), [40, 1_000]);
+    assert_eq!(runs(request)[0], 40);
+    assert!(runs(request)[1] <= 1_000 / 16 + 2);
+    assert_eq!(runs(|blob| PlacementSpec { size_hint: 1 << 20, ..request(blob) }), [40, 1_000]);
 }
 
 #[test]
-fn no_place_says_why() {
+fn placement_failure_gives_its_reason() {
     let (placer, _) = placer();
     let mut ring = ring(2);
-    let all = Wish { excluded: ring.order.iter().copied().collect(), ..wish(1) };
-    assert_eq!(lease(&placer, &all, &ring), Err(NoPlace::NoFileServer));
+    let all = PlacementSpec { excluded: ring.order.iter().copied().collect(), ..request(1) };
+    assert_eq!(lease(&placer, &all, &ring), Err(PlacementError::NoFileServer));
     ring.servers.iter_mut().for_each(|server| server.full = true);
-    assert_eq!(lease(&placer, &wish(1), &ring), Err(NoPlace::Full));
+    assert_eq!(lease(&placer, &request(1), &ring), Err(PlacementError::Full));
     ring.servers.iter_mut().for_each(|server| server.state = ServerState::Down);
-    assert_eq!(lease(&placer, &wish(1), &ring), Err(NoPlace::NoFileServer));
+    assert_eq!(lease(&placer, &request(1), &ring), Err(PlacementError::NoFileServer));
     assert_eq!(placer.in_flight(), BTreeMap::new());
 }
 
 /// A size hint is compared with the free space, but reserves none.
 #[test]
-fn who_announces_much_leaves_the_room_to_others() {
+fn large_size_hints_reserve_no_space() {
     let (placer, _) = placer();
     let mut ring = ring(2);
     ring.servers.iter_mut().for_each(|server| server.capacity = 1 << 30);
-    let large = |blob, mib: u64| Wish { size_hint: mib << 20, ..wish(blob) };
+    let large = |blob, mib: u64| PlacementSpec { size_hint: mib << 20, ..request(blob) };
     for blob in 0..100 {
         lease(&placer, &large(blob, 900), &ring).expect("it would fit");
     }
-    lease(&placer, &wish(100), &ring).expect("there is room");
-    assert_eq!(lease(&placer, &large(101, 1025), &ring), Err(NoPlace::Full));
+    lease(&placer, &request(100), &ring).expect("there is room");
+    assert_eq!(lease(&placer, &large(101, 1025), &ring), Err(PlacementError::Full));
 }
 
 #[test]
-fn what_commits_while_the_rows_are_read_is_not_lost_sight_of() {
+fn counts_commits_during_a_read_of_the_rows() {
     let (placer, _) = placer();
     let mut rows = ring(4);
-    let taken = lease(&placer, &wish(1), &rows).expect("servers are up");
+    let taken = lease(&placer, &request(1), &rows).expect("servers are up");
 
     let reading = placer.reading();
     let seen = rows.clone();
     commit(&mut rows, &taken);
     assert!(placer.release(BlobId(1)));
-    let targets = reading.saw(&seen, LevelBy::Files).lease(&wish(2)).expect("servers are up");
+    let targets = reading.saw(&seen, BalanceMetric::Files).lease(&request(2)).expect("servers are up");
     assert_ne!(targets[0], taken[0], "neither the rows that it saw nor the account held the first file any more");
 
     let account = placer.lock();
@@ -194,7 +195,7 @@ fn what_commits_while_the_rows_are_read_is_not_lost_sight_of() {
 #[test]
 fn a_new_term_starts_with_nothing_in_flight() {
     let (placer, _) = placer();
-    lease(&placer, &wish(1), &ring(2)).expect("servers are up");
+    lease(&placer, &request(1), &ring(2)).expect("servers are up");
     placer.clear();
     assert_eq!(placer.in_flight(), BTreeMap::new());
     assert!(!placer.release(BlobId(1)));
@@ -225,8 +226,10 @@ fn concurrent_writers_spread() {
                     let reading = placer.reading();
                     let seen = rows.lock().clone();
                     pause(random >> 56);
-                    let targets =
-                        reading.saw(&seen, LevelBy::Files).lease(&wish(u128::from(file))).expect("servers are up");
+                    let targets = reading
+                        .saw(&seen, BalanceMetric::Files)
+                        .lease(&request(u128::from(file)))
+                        .expect("servers are up");
                     pause(random >> 55 & 0xff);
                     commit(&mut rows.lock(), &targets);
                     pause(random >> 54 & 0xff);
@@ -274,18 +277,18 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     /// The incrementally maintained totals equal the sums over the leases.
     #[test]
-    fn the_sums_are_those_of_the_leases(steps in proptest::collection::vec(step(), 0..60)) {
-        let (placer, hand) = placer();
+    fn totals_match_the_leases(steps in proptest::collection::vec(step(), 0..60)) {
+        let (placer, clock) = placer();
         let ring = ring(5);
         let mut model: BTreeMap<u8, (Vec<ServerId>, Duration)> = BTreeMap::new();
         for step in steps {
-            let now = hand.monotonic();
+            let now = clock.monotonic();
             model.retain(|_, (_, until)| *until > now);
             match step {
                 Step::Lease(blob, excluded) => {
                     let excluded = excluded.then_some(ServerId(2)).into_iter().collect();
-                    let wish = Wish { excluded, ..wish(u128::from(blob)) };
-                    let targets = lease(&placer, &wish, &ring).expect("servers are up");
+                    let request = PlacementSpec { excluded, ..request(u128::from(blob)) };
+                    let targets = lease(&placer, &request, &ring).expect("servers are up");
                     model.insert(blob, (targets, now + LEASE));
                 }
                 Step::Renew(blob) => {
@@ -296,10 +299,10 @@ proptest! {
                     let known = model.remove(&blob).is_some();
                     prop_assert_eq!(placer.release(BlobId(u128::from(blob))), known);
                 }
-                Step::Wait(seconds) => hand.advance(Duration::from_secs(u64::from(seconds))),
+                Step::Wait(seconds) => clock.advance(Duration::from_secs(u64::from(seconds))),
             }
-            let now = hand.monotonic();
-            let mut sums: BTreeMap<ServerId, InFlight> = BTreeMap::new();
+            let now = clock.monotonic();
+            let mut sums: BTreeMap<ServerId, InFlightPlacements> = BTreeMap::new();
             for (targets, _) in model.values().filter(|(_, until)| *until > now) {
                 for (at, id) in targets.iter().enumerate() {
                     let sum = sums.entry(*id).or_default();

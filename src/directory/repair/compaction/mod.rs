@@ -1,8 +1,8 @@
 //! The leader's job that compacts patched files and computes their SHA-256.
 //!
-//! It goes round the table of patched files and gives each a short turn, so a huge or unreadable file delays the others by one
-//! turn per round. `plan` chooses what to rewrite and `file` carries it out. `apply` checks that the rewritten slices are still
-//! current, so nothing here has to be.
+//! It goes round the table of patched files and gives each a short turn, so a huge or unreadable file delays the others
+//! by one turn per round. `plan` chooses what to rewrite and `file` carries it out. `apply` checks that the rewritten
+//! slices are still current, so nothing here has to be.
 
 mod file;
 mod plan;
@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::log_use::LogUse;
-use crate::node::App;
-use file::FileJob;
+use super::log_use::LogActivity;
+use crate::node::SharedNode;
+use file::FileCompactionJob;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::query::{self, PatchedStat};
 use ringmaster_domain::{FileId, ReadStore, safe_mode};
@@ -27,24 +27,24 @@ const PAGE: usize = 256;
 const TURN_STEPS: usize = 8;
 const TURN: Duration = Duration::from_secs(1);
 /// While users are active, the job pauses this many times as long as it has worked, up to [`MAX_PAUSE`].
-const REST_FACTOR: u32 = 3;
-const LONGEST_REST: Duration = Duration::from_secs(3);
+const PAUSE_FACTOR: u32 = 3;
+const MAX_PAUSE: Duration = Duration::from_secs(3);
 /// Unfinished files whose progress is remembered.
 const MAX_JOBS: usize = 4096;
 /// Partly used sources that all jobs together keep track of, about 16 MiB, and that each may track in any case.
 const MAX_SOURCES: usize = 1 << 18;
 const MIN_SOURCES: usize = 64;
 
-struct Compactor {
-    node: App,
-    jobs: BTreeMap<FileId, FileJob>,
-    log_use: LogUse,
+struct PatchCompactor {
+    node: SharedNode,
+    jobs: BTreeMap<FileId, FileCompactionJob>,
+    log_use: LogActivity,
 }
 
 /// Runs until it is dropped, at the end of the leader's term.
-pub(super) async fn run(node: App) {
-    let log_use = LogUse::new(node.handle().user_proposals(), Instant::now());
-    let mut compactor = Compactor { node, jobs: BTreeMap::new(), log_use };
+pub(super) async fn run(node: SharedNode) {
+    let log_use = LogActivity::new(node.handle().user_proposals(), Instant::now());
+    let mut compactor = PatchCompactor { node, jobs: BTreeMap::new(), log_use };
     loop {
         sleep(TICK).await;
         while compactor.round().await.unwrap_or_else(|error| {
@@ -54,7 +54,7 @@ pub(super) async fn run(node: App) {
     }
 }
 
-impl Compactor {
+impl PatchCompactor {
     /// Returns whether any step succeeded.
     async fn round(&mut self) -> anyhow::Result<bool> {
         let (mut from, mut pending, mut has_worked) = (Some(FileId(0)), 0, false);
@@ -64,7 +64,7 @@ impl Compactor {
             let (page, is_paused) = self.list(first, PAGE).await?;
             from = page.get(PAGE - 1).map(|last| FileId(last.file_id.0 + 1));
             if from.is_some() {
-                sleep(LONGEST_REST.min(began.elapsed() * REST_FACTOR)).await;
+                sleep(MAX_PAUSE.min(began.elapsed() * PAUSE_FACTOR)).await;
             }
             pending += page.len() as i64;
             let gauge = &self.node.progress.patched_files;
@@ -72,7 +72,9 @@ impl Compactor {
             for file in page {
                 unlisted.remove(&file.file_id);
                 let now = self.node.handle().cluster_time();
-                if !is_paused && self.jobs.get(&file.file_id).unwrap_or(&FileJob::default()).is_due(&file, now) {
+                if !is_paused
+                    && self.jobs.get(&file.file_id).unwrap_or(&FileCompactionJob::default()).is_due(&file, now)
+                {
                     has_worked |= self.turn(file.file_id).await?;
                 }
             }
@@ -94,7 +96,7 @@ impl Compactor {
     /// Returns whether any step succeeded.
     async fn turn(&mut self, file_id: FileId) -> anyhow::Result<bool> {
         let mut job = self.jobs.remove(&file_id).unwrap_or_default();
-        let tracked = self.jobs.values().map(FileJob::tracked_sources).sum();
+        let tracked = self.jobs.values().map(FileCompactionJob::tracked_sources).sum();
         let max_sources = MAX_SOURCES.saturating_sub(tracked).max(MIN_SOURCES);
         let (began, mut has_worked, mut is_settled) = (Instant::now(), false, false);
         for _ in 0..TURN_STEPS {
@@ -112,7 +114,7 @@ impl Compactor {
                 }
             }
             if self.are_users_active() {
-                sleep(LONGEST_REST.min(step_began.elapsed() * REST_FACTOR)).await;
+                sleep(MAX_PAUSE.min(step_began.elapsed() * PAUSE_FACTOR)).await;
             }
             if is_settled || began.elapsed() >= TURN {
                 break;
@@ -135,7 +137,7 @@ impl Compactor {
     }
 }
 
-impl Drop for Compactor {
+impl Drop for PatchCompactor {
     fn drop(&mut self) {
         self.node.progress.patched_files.set(0);
     }

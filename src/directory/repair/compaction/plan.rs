@@ -1,7 +1,7 @@
 //! Chooses the ranges of a patched file that are worth rewriting. Pure.
 //!
-//! A write adds at most two slices, and a merge may cost [`BYTES_PER_SLICE`] for each slice that it removes. So the bytes
-//! rewritten per write are bounded on average, whatever the size of the file.
+//! A write adds at most two slices, and a merge may cost [`BYTES_PER_SLICE`] for each slice that it removes. So the
+//! bytes rewritten per write are bounded on average, whatever the size of the file.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,20 +15,20 @@ pub(super) const WINDOW: usize = 2 * MAX_COMPACTED_SLICES;
 /// About the bytes that could be streamed in the time of one more call to a file server.
 const BYTES_PER_SLICE: u64 = 256 << 10;
 /// The longest slice that is merged while its file is being written.
-const TINY: u64 = 128 << 10;
+const TINY_SLICE_BYTES: u64 = 128 << 10;
 /// The longest hole that a merge fills with zeros.
 const SMALL_HOLE: u64 = 16 << 10;
 
 /// How many bytes a file uses of each source content that no single slice covers.
 #[derive(Debug, Default)]
-pub(super) struct SourceUse {
+pub(super) struct SourceUsage {
     /// The bytes used, and the size.
     sources: BTreeMap<ContentId, (u64, u64)>,
     /// Once a slice was left out, the sum of a new source could be too low.
     is_full: bool,
 }
 
-impl SourceUse {
+impl SourceUsage {
     /// Counts a slice of a source of `size` bytes. Sources beyond `limit` are taken to be fully used.
     pub(super) fn add(&mut self, slice: &Slice, size: u64, limit: usize) {
         self.is_full |= self.sources.len() >= limit;
@@ -48,15 +48,15 @@ impl SourceUse {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Mode<'a> {
-    /// The file is being written. Only a long run of tiny slices is merged: merging a short one would leave a blob that is too
-    /// small to read quickly and too large to merge again.
+pub(super) enum CompactionMode<'a> {
+    /// The file is being written. Only a long run of tiny slices is merged: merging a short one would leave a blob that
+    /// is too small to read quickly and too large to merge again.
     Busy,
-    Idle(&'a SourceUse),
+    Idle(&'a SourceUsage),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Plan {
+pub(super) enum CompactionPlan {
     /// Replace this range by one blob, and continue at its end.
     Rewrite(Range<u64>),
     /// Continue at this offset.
@@ -66,36 +66,36 @@ pub(super) enum Plan {
 }
 
 /// The first action for a window of [`WINDOW`] slices. A shorter window is the end of the file.
-pub(super) fn plan(window: &[Slice], mode: Mode<'_>, blob_bytes: u64) -> Plan {
-    let is_wasteful = |slice| matches!(mode, Mode::Idle(sources) if sources.is_wasteful(slice));
+pub(super) fn plan(window: &[Slice], mode: CompactionMode<'_>, blob_bytes: u64) -> CompactionPlan {
+    let is_wasteful = |slice| matches!(mode, CompactionMode::Idle(sources) if sources.is_wasteful(slice));
     let wasteful: Vec<bool> = window.iter().map(is_wasteful).collect();
     for (at, first) in window.iter().enumerate() {
         if window.len() >= WINDOW && at >= MAX_COMPACTED_SLICES {
-            return Plan::Skip(first.offset);
+            return CompactionPlan::Skip(first.offset);
         }
-        let stretch = stretch(&window[at..], blob_bytes);
+        let run = mergeable_run(&window[at..], blob_bytes);
         let end = match mode {
-            Mode::Busy => {
-                let last = stretch.take_while(|slice| slice.length <= TINY).zip(1..).last();
+            CompactionMode::Busy => {
+                let last = run.take_while(|slice| slice.length <= TINY_SLICE_BYTES).zip(1..).last();
                 let is_long = |end, count| count == MAX_COMPACTED_SLICES || end - first.offset >= blob_bytes / 2;
                 last.filter(|(last, count)| *count > 1 && is_long(last.end(), *count)).map(|(last, _)| last.end())
             }
-            Mode::Idle(_) if wasteful[at] && first.length > blob_bytes => Some(first.offset + blob_bytes),
-            Mode::Idle(_) => best_end(first.offset, stretch.zip(&wasteful[at..])),
+            CompactionMode::Idle(_) if wasteful[at] && first.length > blob_bytes => Some(first.offset + blob_bytes),
+            CompactionMode::Idle(_) => best_end(first.offset, run.zip(&wasteful[at..])),
         };
         if let Some(end) = end {
-            return Plan::Rewrite(first.offset..end);
+            return CompactionPlan::Rewrite(first.offset..end);
         }
     }
-    Plan::End
+    CompactionPlan::End
 }
 
-/// The end of the prefix whose cost is furthest within its budget. The longest affordable prefix would always spend the whole
-/// budget, by including long slices. The bytes of slices marked as wasteful cost nothing.
-fn best_end<'a>(start: u64, stretch: impl Iterator<Item = (&'a Slice, &'a bool)>) -> Option<u64> {
+/// The end of the prefix whose cost is furthest within its budget. The longest affordable prefix would always spend the
+/// whole budget, by including long slices. The bytes of slices marked as wasteful cost nothing.
+fn best_end<'a>(start: u64, run: impl Iterator<Item = (&'a Slice, &'a bool)>) -> Option<u64> {
     // One slice remains, so its share cannot be spent.
     let (mut budget, mut best, mut end) = (0, BYTES_PER_SLICE, None);
-    for (slice, is_wasteful) in stretch {
+    for (slice, is_wasteful) in run {
         budget += BYTES_PER_SLICE + if *is_wasteful { slice.length } else { 0 };
         // From here on, a run that starts after this slice is better.
         let Some(unspent) = budget.checked_sub(slice.end() - start) else { break };
@@ -107,7 +107,7 @@ fn best_end<'a>(start: u64, stretch: impl Iterator<Item = (&'a Slice, &'a bool)>
 }
 
 /// The first slices, as many as one blob can replace.
-fn stretch(slices: &[Slice], blob_bytes: u64) -> impl Iterator<Item = &Slice> {
+fn mergeable_run(slices: &[Slice], blob_bytes: u64) -> impl Iterator<Item = &Slice> {
     let start = slices.first().map_or(0, |first| first.offset);
     let mut end = start;
     slices.iter().take(MAX_COMPACTED_SLICES).take_while(move |slice| {

@@ -2,26 +2,26 @@ use super::*;
 use crate::repair::duty_cycle::LONGEST_CYCLE;
 
 const MIB: u64 = 1024 * 1024;
-const SOON: Duration = Duration::from_millis(50);
+const SHORT_DELAY: Duration = Duration::from_millis(50);
 
 /// Limits with `replication.server_bandwidth` set.
-fn limits(server: u64, cluster: u64) -> Limits {
+fn limits(server: u64, cluster: u64) -> RepairLimiter {
     start(server, cluster, true)
 }
 
 /// The default limits, on servers that are in use.
-fn yielding() -> Limits {
+fn yielding() -> RepairLimiter {
     start(24 * MIB, 1024 * MIB, false)
 }
 
 /// The default limits, with this load on servers 1 and 2.
-fn under_load(percent: u8) -> Limits {
+fn under_load(percent: u8) -> RepairLimiter {
     let limits = yielding();
     limits.set_loads([1, 2].map(|id| (ServerId(id), percent)).into());
     limits
 }
 
-fn start(server: u64, cluster: u64, limits_idle_servers: bool) -> Limits {
+fn start(server: u64, cluster: u64, limits_idle_servers: bool) -> RepairLimiter {
     let settings = ReplicationSettings {
         interval: Duration::from_secs(30),
         streams: 2,
@@ -29,20 +29,20 @@ fn start(server: u64, cluster: u64, limits_idle_servers: bool) -> Limits {
         limits_idle_servers,
         bytes_per_second: cluster,
     };
-    let (limits, giving) = Limits::start(settings);
-    ringmaster_platform::task::spawn(giving);
+    let (limits, dispatcher) = RepairLimiter::start(settings);
+    ringmaster_platform::task::spawn(dispatcher);
     limits
 }
 
-const fn repair(counted: usize, size: u64) -> Urgency {
-    Urgency { is_move: false, counted, size }
+const fn repair(counted: usize, size: u64) -> RepairPriority {
+    RepairPriority { is_move: false, valid_copies: counted, size }
 }
 
 /// The time that the limits take to admit `files` copies between two servers, one after another.
-async fn copied(limits: &Limits, servers: [u64; 2], files: u32, size: u64) -> Duration {
+async fn time_copies(limits: &RepairLimiter, servers: [u64; 2], files: u32, size: u64) -> Duration {
     let begun = Instant::now();
     for _ in 0..files {
-        drop(limits.place(repair(2, size), &servers.map(ServerId)).await);
+        drop(limits.acquire(repair(2, size), &servers.map(ServerId)).await);
     }
     begun.elapsed()
 }
@@ -51,9 +51,9 @@ async fn copied(limits: &Limits, servers: [u64; 2], files: u32, size: u64) -> Du
 async fn each_server_has_a_bandwidth_of_its_own() {
     let limits = limits(10 * MIB, 1000 * MIB);
     let (one, other, third) = tokio::join!(
-        copied(&limits, [1, 2], 100, MIB),
-        copied(&limits, [3, 4], 100, MIB),
-        copied(&limits, [5, 6], 100, MIB)
+        time_copies(&limits, [1, 2], 100, MIB),
+        time_copies(&limits, [3, 4], 100, MIB),
+        time_copies(&limits, [5, 6], 100, MIB)
     );
     for took in [one, other, third] {
         assert!((9..=10).contains(&took.as_secs()), "100 MiB at 10 MiB/s in {took:?}");
@@ -61,100 +61,101 @@ async fn each_server_has_a_bandwidth_of_its_own() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_in_danger_gets_more_and_leaves_others_their_part() {
+async fn last_copies_get_more_bandwidth_without_starving_others() {
     let limits = limits(10 * MIB, 1000 * MIB);
     let pair = [1, 2].map(ServerId);
     let begun = Instant::now();
     for _ in 0..400 {
-        drop(limits.place(repair(1, MIB), &pair).await);
+        drop(limits.acquire(repair(1, MIB), &pair).await);
     }
     assert!((9..=10).contains(&begun.elapsed().as_secs()), "400 MiB in {:?}", begun.elapsed());
-    let lane = limits.place(repair(1, 100 * MIB), &pair).await;
+    let lane = limits.acquire(repair(1, 100 * MIB), &pair).await;
     assert_eq!(lane.bytes_per_second, 15 * MIB, "one of two, which have three quarters");
-    let took = copied(&limits, [1, 2], 60, MIB).await;
+    let took = time_copies(&limits, [1, 2], 60, MIB).await;
     assert!((8..=10).contains(&took.as_secs()), "the other lane's part and a quarter are free, and took {took:?}");
     drop(lane);
-    let took = copied(&limits, [1, 2], 100, MIB).await;
+    let took = time_copies(&limits, [1, 2], 100, MIB).await;
     assert!((9..=10).contains(&took.as_secs()), "all of it is free again, and took {took:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn servers_that_no_user_uses_share_the_bandwidth_of_the_cluster() {
+async fn idle_servers_share_the_cluster_bandwidth() {
     let limits = start(10 * MIB, 1000 * MIB, false);
     limits.set_loads((1..=4).map(|id| (ServerId(id), 0)).collect());
-    let lane = async |pair: [u64; 2]| limits.place(repair(2, 64 * MIB), &pair.map(ServerId)).await;
+    let lane = async |pair: [u64; 2]| limits.acquire(repair(2, 64 * MIB), &pair.map(ServerId)).await;
     assert_eq!(lane([1, 2]).await.bytes_per_second, 375 * MIB);
     assert!(lane([1, 5]).await.bytes_per_second < 4 * MIB, "one of the two is in use");
     let lanes = futures_util::future::join_all([[1, 2], [1, 2], [3, 4], [3, 4]].map(lane)).await;
     assert_eq!(lanes.iter().map(|lane| lane.bytes_per_second).sum::<u64>(), 750 * MIB);
     drop(lanes);
     let mut held = Vec::new();
-    while let Ok(place) = tokio::time::timeout(SOON, limits.place(repair(2, MIB), &[ServerId(1)])).await {
+    while let Ok(place) = tokio::time::timeout(SHORT_DELAY, limits.acquire(repair(2, MIB), &[ServerId(1)])).await {
         held.push(place);
     }
     assert_eq!(std::mem::take(&mut held).len(), 8, "few enough to leave lanes their part of a disk");
-    assert!(copied(&limits, [1, 2], 900, MIB).await < Duration::from_secs(1));
+    assert!(time_copies(&limits, [1, 2], 900, MIB).await < Duration::from_secs(1));
     limits.set_loads(BTreeMap::new());
-    assert!((9..=10).contains(&copied(&limits, [1, 2], 100, MIB).await.as_secs()), "users are back");
+    assert!((9..=10).contains(&time_copies(&limits, [1, 2], 100, MIB).await.as_secs()), "users are back");
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_together_keep_to_the_cap_of_the_cluster() {
+async fn total_rate_respects_the_cluster_limit() {
     let limits = limits(10 * MIB, 10 * MIB);
-    let (one, other) = tokio::join!(copied(&limits, [1, 2], 50, MIB), copied(&limits, [3, 4], 50, MIB));
+    let (one, other) = tokio::join!(time_copies(&limits, [1, 2], 50, MIB), time_copies(&limits, [3, 4], 50, MIB));
     let took = one.max(other);
     assert!((9..=10).contains(&took.as_secs()), "100 MiB at 10 MiB/s in {took:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_small_passes_what_is_large() {
+async fn small_copies_overtake_large_ones() {
     let limits = limits(10 * MIB, 1000 * MIB);
     let pair = [1, 2].map(ServerId);
-    let large = [limits.place(repair(2, 1000 * MIB), &pair).await, limits.place(repair(2, 1000 * MIB), &pair).await];
+    let large =
+        [limits.acquire(repair(2, 1000 * MIB), &pair).await, limits.acquire(repair(2, 1000 * MIB), &pair).await];
     assert!(large.iter().map(|place| place.bytes_per_second).sum::<u64>() <= 8 * MIB, "{large:?}");
-    let third = tokio::time::timeout(SOON, limits.place(repair(0, 1000 * MIB), &pair)).await;
+    let third = tokio::time::timeout(SHORT_DELAY, limits.acquire(repair(0, 1000 * MIB), &pair)).await;
     assert!(third.is_err(), "both lanes are taken");
-    let took = copied(&limits, [1, 2], 25, MIB).await;
+    let took = time_copies(&limits, [1, 2], 25, MIB).await;
     assert!((9..=11).contains(&took.as_secs()), "a quarter of the bandwidth is left, and took {took:?}");
     drop(large);
-    let took = copied(&limits, [1, 2], 100, MIB).await;
+    let took = time_copies(&limits, [1, 2], 100, MIB).await;
     assert!((9..=10).contains(&took.as_secs()), "all of it is free again, and took {took:?}");
-    limits.place(repair(1, 1000 * MIB), &pair).await;
+    limits.acquire(repair(1, 1000 * MIB), &pair).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_fewest_copies_come_first_and_then_the_smallest() {
     let limits = limits(MIB, MIB);
-    let held = [limits.place(repair(1, MIB), &[ServerId(1)]).await];
+    let held = [limits.acquire(repair(1, MIB), &[ServerId(1)]).await];
     let order = Arc::new(Mutex::new(Vec::new()));
-    let asked = [(true, 0, 1), (false, 2, 1), (false, 1, MIB), (false, 1, 7), (false, 0, MIB)];
-    let waiting = asked.map(|(is_move, counted, size)| {
+    let requests = [(true, 0, 1), (false, 2, 1), (false, 1, MIB), (false, 1, 7), (false, 0, MIB)];
+    let waiting = requests.map(|(is_move, counted, size)| {
         let (limits, order) = (limits.clone(), Arc::clone(&order));
         ringmaster_platform::task::spawn(async move {
-            let place = limits.place(Urgency { is_move, counted, size }, &[ServerId(1)]).await;
+            let place = limits.acquire(RepairPriority { is_move, valid_copies: counted, size }, &[ServerId(1)]).await;
             order.lock().push((is_move, counted, size));
             drop(place);
         })
     });
-    tokio::time::sleep(SOON).await;
+    tokio::time::sleep(SHORT_DELAY).await;
     drop(held);
     for task in waiting {
         task.await.expect("it gets its turn");
     }
-    let mut wanted = asked;
+    let mut wanted = requests;
     wanted.sort_unstable();
     assert_eq!(*order.lock(), wanted);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_has_a_full_call_of_tiny_copies_in_hand_and_fewer_of_others() {
+async fn server_admits_a_full_batch_of_tiny_copies_and_fewer_others() {
     let limits = limits(1000 * MIB, 1000 * MIB);
     let at_once = async |size, is_batched| {
         let (urgency, at, mut held) = (repair(1, size), [ServerId(1)], Vec::new());
         let ask = async || {
-            if is_batched { limits.place_in_batch(urgency, &at).await } else { limits.place(urgency, &at).await }
+            if is_batched { limits.acquire_batched(urgency, &at).await } else { limits.acquire(urgency, &at).await }
         };
-        while let Ok(place) = tokio::time::timeout(SOON, ask()).await {
+        while let Ok(place) = tokio::time::timeout(SHORT_DELAY, ask()).await {
             held.push(place);
         }
         held.len()
@@ -166,24 +167,24 @@ async fn a_server_has_a_full_call_of_tiny_copies_in_hand_and_fewer_of_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_gives_up_takes_no_place() {
+async fn cancelled_waiter_takes_no_slot() {
     let limits = limits(10 * MIB, 1000 * MIB);
     let pair = [1, 2].map(ServerId);
-    let held = [limits.place(repair(1, 9 * MIB), &pair).await, limits.place(repair(1, 9 * MIB), &pair).await];
+    let held = [limits.acquire(repair(1, 9 * MIB), &pair).await, limits.acquire(repair(1, 9 * MIB), &pair).await];
     for _ in 0..5 {
-        assert!(tokio::time::timeout(SOON, limits.place(repair(1, 9 * MIB), &pair)).await.is_err());
+        assert!(tokio::time::timeout(SHORT_DELAY, limits.acquire(repair(1, 9 * MIB), &pair)).await.is_err());
     }
     drop(held);
-    let again = tokio::time::timeout(SOON, limits.place(repair(1, 9 * MIB), &pair)).await;
+    let again = tokio::time::timeout(SHORT_DELAY, limits.acquire(repair(1, 9 * MIB), &pair)).await;
     assert!(again.is_ok());
 }
 
 /// How many of 300 waiting copies run at once, and how many begin in 10 seconds, if each takes `takes`.
-async fn throughput(limits: &Limits, urgency: Urgency, takes: Duration) -> (usize, usize) {
+async fn throughput(limits: &RepairLimiter, urgency: RepairPriority, takes: Duration) -> (usize, usize) {
     let begins = Mutex::new(Vec::new());
     let worker = async |_| loop {
         let pair = [1, 2].map(ServerId);
-        let _place = limits.place_in_batch(urgency, &pair).await;
+        let _place = limits.acquire_batched(urgency, &pair).await;
         begins.lock().push(Instant::now());
         tokio::time::sleep(takes).await;
     };
@@ -195,11 +196,11 @@ async fn throughput(limits: &Limits, urgency: Urgency, takes: Duration) -> (usiz
 }
 
 #[tokio::test(start_paused = true)]
-async fn beside_users_small_copies_run_in_steps_for_at_most_a_third_of_the_time() {
+async fn under_load_small_copies_run_in_steps_for_at_most_a_third_of_the_time() {
     for (size, step, steps) in
         [(4096, 32, 10), (MAX_COPY_BYTES, 8, 10), (MAX_COPY_BYTES + 1, 1, 50), (SMALL_BYTES, 1, 50)]
     {
-        let (at_once, copies) = throughput(&yielding(), repair(2, size), SOON).await;
+        let (at_once, copies) = throughput(&yielding(), repair(2, size), SHORT_DELAY).await;
         assert_eq!(at_once, step, "copies of {size} bytes");
         assert!((steps - 1..=steps).contains(&copies.div_ceil(step)), "{copies} copies of {size} bytes");
     }
@@ -212,7 +213,7 @@ async fn idle_servers_and_a_configured_bandwidth_have_no_duty_cycle() {
     idle.set_loads([1, 2].map(|id| (ServerId(id), IDLE_LOAD)).into());
     for limits in [idle, limits(1024 * MIB, 1024 * MIB)] {
         assert!(!limits.yields_everywhere());
-        assert!(throughput(&limits, repair(2, MIB), SOON).await.1 > 1_500);
+        assert!(throughput(&limits, repair(2, MIB), SHORT_DELAY).await.1 > 1_500);
     }
 }
 
@@ -224,11 +225,11 @@ async fn a_step_begins_every_second_however_slow_the_disk_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn beside_users_large_copies_get_the_ordinary_lanes_and_no_steps() {
+async fn under_load_large_copies_get_ordinary_lanes_and_no_steps() {
     let (limits, pair, begun) = (yielding(), [1, 2].map(ServerId), Instant::now());
-    let lanes = [limits.place(repair(2, 64 * MIB), &pair).await, limits.place(repair(2, 64 * MIB), &pair).await];
+    let lanes = [limits.acquire(repair(2, 64 * MIB), &pair).await, limits.acquire(repair(2, 64 * MIB), &pair).await];
     assert_eq!(lanes.each_ref().map(|lane| lane.bytes_per_second), [9 * MIB; 2]);
-    limits.place(repair(2, MIB), &pair).await;
+    limits.acquire(repair(2, MIB), &pair).await;
     assert_eq!(begun.elapsed(), Duration::ZERO);
 }
 
@@ -238,33 +239,33 @@ async fn moves_on_either_server_do_not_starve_a_repair() {
     let moves = async |pair: [u64; 2], after: Duration| {
         tokio::time::sleep(after).await;
         loop {
-            let (urgency, pair) = (Urgency { is_move: true, counted: 2, size: MIB }, pair.map(ServerId));
-            let _place = limits.place(urgency, &pair).await;
-            tokio::time::sleep(SOON).await;
+            let (urgency, pair) = (RepairPriority { is_move: true, valid_copies: 2, size: MIB }, pair.map(ServerId));
+            let _place = limits.acquire(urgency, &pair).await;
+            tokio::time::sleep(SHORT_DELAY).await;
         }
     };
     let repaired = async {
-        tokio::time::sleep(10 * SOON).await;
-        tokio::time::timeout(LONGEST_CYCLE, limits.place(repair(2, MIB), &[1, 2].map(ServerId))).await.is_ok()
+        tokio::time::sleep(10 * SHORT_DELAY).await;
+        tokio::time::timeout(LONGEST_CYCLE, limits.acquire(repair(2, MIB), &[1, 2].map(ServerId))).await.is_ok()
     };
     // The pauses of servers 1 and 2 never end at the same time.
     tokio::select! {
         () = moves([1, 3], Duration::ZERO) => {}
-        () = moves([2, 4], SOON) => {}
+        () = moves([2, 4], SHORT_DELAY) => {}
         is_admitted = repaired => assert!(is_admitted),
     }
 }
 
-async fn lane_speed(limits: &Limits, counted: usize) -> u64 {
-    limits.place(repair(counted, 8 * MIB), &[1, 2].map(ServerId)).await.bytes_per_second
+async fn lane_speed(limits: &RepairLimiter, counted: usize) -> u64 {
+    limits.acquire(repair(counted, 8 * MIB), &[1, 2].map(ServerId)).await.bytes_per_second
 }
 
 #[tokio::test(start_paused = true)]
 async fn last_copies_have_the_limits_of_idle_servers_under_any_load() {
     for load in [IDLE_LOAD + 1, 100] {
         for urgency in [repair(1, 4096), repair(1, 200 * 1024)] {
-            let idle = throughput(&under_load(0), urgency, 10 * SOON).await;
-            assert_eq!(throughput(&under_load(load), urgency, 10 * SOON).await, idle, "{urgency:?} at {load} %");
+            let idle = throughput(&under_load(0), urgency, 10 * SHORT_DELAY).await;
+            assert_eq!(throughput(&under_load(load), urgency, 10 * SHORT_DELAY).await, idle, "{urgency:?} at {load} %");
         }
         assert_eq!(lane_speed(&under_load(load), 1).await, lane_speed(&under_load(0), 1).await);
     }
@@ -274,7 +275,7 @@ async fn last_copies_have_the_limits_of_idle_servers_under_any_load() {
 async fn other_repairs_yield_in_proportion_to_the_load() {
     // A step takes 50 ms, and the longest pause 150 ms.
     for (load, steps, lane_mib) in [(10, 125, 45), (25, 80, 18), (50, 50, 9), (100, 50, 9)] {
-        assert_eq!(throughput(&under_load(load), repair(2, MIB), SOON).await, (1, steps), "at {load} %");
+        assert_eq!(throughput(&under_load(load), repair(2, MIB), SHORT_DELAY).await, (1, steps), "at {load} %");
         assert_eq!(lane_speed(&under_load(load), 2).await, lane_mib * MIB);
     }
 }

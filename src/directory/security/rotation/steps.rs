@@ -15,47 +15,47 @@ use std::time::Duration;
 use anyhow::bail;
 use futures_util::future::join_all;
 
-use crate::membership::peers::{PeerCall, PeerReply, ask};
-use crate::node::App;
-use crate::security::secrets::{Passed, SecretsCall, SecretsReply};
-use ringmaster_domain::rows::{Rotation, ServerState};
+use crate::membership::peers::{PeerCall, PeerReply, call_node};
+use crate::node::SharedNode;
+use crate::security::secrets::{SecretsCall, SecretsReply, TransferredKeys};
+use ringmaster_domain::rows::{SecretRotation, ServerState};
 use ringmaster_domain::{Command, NodeId, SecretId, command, query};
 use ringmaster_platform::task;
-use ringmaster_protocol::key_ring::{KeyRing, MOST_KEYS};
+use ringmaster_protocol::key_ring::{KeyRing, MAX_KEYS};
 use ringmaster_protocol::secret::ClusterSecret;
 
 /// The blocker that is reported until the data key has been rewrapped.
 const DATA_KEY: &str = "the data key";
 /// A disk may be slow to write a file.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Takes the next step if possible, and otherwise returns the blockers. Without a `rotation` the keys are managed
 /// manually, and this only reports the members whose keys differ.
 pub(super) async fn step(
-    node: &App,
+    node: &SharedNode,
     term: u64,
-    rotation: Option<Rotation>,
+    rotation: Option<SecretRotation>,
     wrapped_by: Option<SecretId>,
 ) -> anyhow::Result<Vec<String>> {
-    let kept = node.secrets.kept();
+    let current = node.secrets.current();
     let Some(rotation) = rotation else {
-        if kept.ring.keys().len() == 1 {
+        if current.ring.keys().len() == 1 {
             return Ok(Vec::new());
         }
-        let mut waits_for = waited_for(node, &kept.ring, None).await?;
-        if wrapped_by != Some(kept.ring.first().id()) {
-            waits_for.push(DATA_KEY.to_owned());
+        let mut blockers = lagging_members(node, &current.ring, None).await?;
+        if wrapped_by != Some(current.ring.first().id()) {
+            blockers.push(DATA_KEY.to_owned());
         }
-        return Ok(waits_for);
+        return Ok(blockers);
     };
-    let Some(to) = rotation.to.filter(|to| kept.ring.find(*to).is_some()) else {
-        return find_or_make(node, rotation).await;
+    let Some(to) = rotation.to.filter(|to| current.ring.find(*to).is_some()) else {
+        return recover_or_generate_key(node, rotation).await;
     };
-    let waits_for = waited_for(node, &kept.ring, Some(term)).await?;
-    if !waits_for.is_empty() {
-        return Ok(waits_for);
+    let blockers = lagging_members(node, &current.ring, Some(term)).await?;
+    if !blockers.is_empty() {
+        return Ok(blockers);
     }
-    match next(&kept.ring, to)? {
+    match next_ring(&current.ring, to)? {
         // The old key must stay while it wraps the data key.
         Some(ring) if ring.keys().len() == 1 && wrapped_by != Some(to) => Ok(vec![DATA_KEY.to_owned()]),
         Some(ring) => {
@@ -63,7 +63,7 @@ pub(super) async fn step(
             Ok(Vec::new())
         }
         None => {
-            change(node, command::FollowRotation { before: rotation, next: None }.into()).await?;
+            propose(node, command::FollowRotation { before: rotation, next: None }.into()).await?;
             tracing::info!(
                 secret = %to,
                 "the cluster secret was rotated, and the previous secret is no longer trusted"
@@ -74,7 +74,7 @@ pub(super) async fn step(
 }
 
 /// The key ring of the next step; `None` after the last.
-fn next(ring: &KeyRing, to: SecretId) -> anyhow::Result<Option<KeyRing>> {
+fn next_ring(ring: &KeyRing, to: SecretId) -> anyhow::Result<Option<KeyRing>> {
     let (new, old): (Vec<_>, Vec<_>) = ring.keys().iter().cloned().partition(|key| key.id() == to);
     if ring.first().id() != to {
         return KeyRing::new(new.into_iter().chain(old).collect(), Vec::new()).map(Some);
@@ -83,13 +83,13 @@ fn next(ring: &KeyRing, to: SecretId) -> anyhow::Result<Option<KeyRing>> {
 }
 
 /// Fetches the new key from another node if a previous leader has distributed it, and otherwise generates one.
-async fn find_or_make(node: &App, rotation: Rotation) -> anyhow::Result<Vec<String>> {
+async fn recover_or_generate_key(node: &SharedNode, rotation: SecretRotation) -> anyhow::Result<Vec<String>> {
     if let Some(to) = rotation.to {
         let mut silent = Vec::new();
-        for (id, reply) in ask_all(node, &SecretsCall::Give).await {
+        for (id, reply) in call_all(node, &SecretsCall::Give).await {
             match reply {
                 Ok(reply) => {
-                    if let Some(ring) = reply.given().filter(|ring| ring.find(to).is_some()) {
+                    if let Some(ring) = reply.key_ring().filter(|ring| ring.find(to).is_some()) {
                         write(node, ring).await?;
                         return Ok(Vec::new());
                     }
@@ -103,63 +103,64 @@ async fn find_or_make(node: &App, rotation: Rotation) -> anyhow::Result<Vec<Stri
     }
     let fresh = ClusterSecret::from_bytes(node.clock.random());
     let to = fresh.id();
-    let mut keys = node.secrets.kept().ring.keys().to_vec();
-    keys.truncate(MOST_KEYS - 1);
+    let mut keys = node.secrets.current().ring.keys().to_vec();
+    keys.truncate(MAX_KEYS - 1);
     keys.push(fresh);
     // Write the file first, or the next leader might search for a key that was never stored.
     write(node, KeyRing::new(keys, Vec::new())?).await?;
-    change(node, command::FollowRotation { before: rotation, next: Some(Rotation { to: Some(to) }) }.into()).await?;
+    propose(node, command::FollowRotation { before: rotation, next: Some(SecretRotation { to: Some(to) }) }.into())
+        .await?;
     tracing::info!(secret = %to, "generated a new cluster secret");
     Ok(Vec::new())
 }
 
-async fn write(node: &App, ring: KeyRing) -> anyhow::Result<()> {
+async fn write(node: &SharedNode, ring: KeyRing) -> anyhow::Result<()> {
     let secrets = node.secrets.clone();
     task::spawn_blocking(move || secrets.write(ring)).await?
 }
 
 /// Describes the members that do not use `ring` yet. With `leader_term`, first sends the ring to the directory nodes
 /// that lack it.
-async fn waited_for(node: &App, ring: &KeyRing, leader: Option<u64>) -> anyhow::Result<Vec<String>> {
-    let (names, mut waits_for) = (ring.ids(), Vec::new());
-    for (id, told) in ask_all(node, &SecretsCall::Tell).await {
-        let told = match (told, leader) {
-            (Ok(told), Some(term)) if told.names() != names => {
-                ask_one(node, id, &SecretsCall::Take { keys: Passed::new(ring), term }).await
+async fn lagging_members(node: &SharedNode, ring: &KeyRing, leader_term: Option<u64>) -> anyhow::Result<Vec<String>> {
+    let (key_ids, mut blockers) = (ring.ids(), Vec::new());
+    for (id, reply) in call_all(node, &SecretsCall::Tell).await {
+        let reply = match (reply, leader_term) {
+            (Ok(reply), Some(term)) if reply.key_ids() != key_ids => {
+                call_one(node, id, &SecretsCall::Take { keys: TransferredKeys::new(ring), term }).await
             }
-            (told, _) => told,
+            (reply, _) => reply,
         };
-        match told {
-            Err(cause) => waits_for.push(format!("node {id}: {cause}")),
-            Ok(told) if told.names() == names => {}
-            Ok(SecretsReply { fault: Some(fault), .. }) => waits_for.push(format!("node {id}: {fault}")),
-            Ok(_) => waits_for.push(format!("node {id}: its secret file has different keys, or a different order")),
+        match reply {
+            Err(cause) => blockers.push(format!("node {id}: {cause}")),
+            Ok(reply) if reply.key_ids() == key_ids => {}
+            Ok(SecretsReply { fault: Some(fault), .. }) => blockers.push(format!("node {id}: {fault}")),
+            Ok(_) => blockers.push(format!("node {id}: its secret file has different keys, or a different order")),
         }
     }
     let authorities = node.secrets.credentials.authorities();
     for server in node.handle().read_local(|store| query::servers(store)).await? {
-        let believed = node.servers.last(server.server_id).map(|heartbeat| heartbeat.authorities);
-        let why = match believed {
-            Some(believed) if believed == authorities => continue,
+        let trusted = node.servers.last_heartbeat(server.server_id).map(|heartbeat| heartbeat.authorities);
+        let reason = match trusted {
+            Some(trusted) if trusted == authorities => continue,
             Some(_) => "it has not switched to the new secret yet",
             None if server.state == ServerState::Down => "it is down: start it, or remove it",
             None => "it does not respond",
         };
-        waits_for.push(format!("file server {} at {}: {why}", server.server_id, server.url));
+        blockers.push(format!("file server {} at {}: {reason}", server.server_id, server.url));
     }
-    Ok(waits_for)
+    Ok(blockers)
 }
 
 /// Sends `call` to every other directory node, and returns the replies.
-pub(crate) async fn ask_all(node: &App, call: &SecretsCall) -> Vec<(NodeId, Result<SecretsReply, String>)> {
+pub(crate) async fn call_all(node: &SharedNode, call: &SecretsCall) -> Vec<(NodeId, Result<SecretsReply, String>)> {
     let members = node.handle().status().members;
     let others = members.iter().map(|member| member.id).filter(|id| *id != node.node_id);
-    join_all(others.map(|id| async move { (id, ask_one(node, id, call).await) })).await
+    join_all(others.map(|id| async move { (id, call_one(node, id, call).await) })).await
 }
 
-async fn ask_one(node: &App, id: NodeId, call: &SecretsCall) -> Result<SecretsReply, String> {
+async fn call_one(node: &SharedNode, id: NodeId, call: &SecretsCall) -> Result<SecretsReply, String> {
     let call = PeerCall::Secrets(call.clone());
-    match tokio::time::timeout(PATIENCE, ask(node.handle(), id, &call)).await {
+    match tokio::time::timeout(PEER_TIMEOUT, call_node(node.handle(), id, &call)).await {
         Ok(Ok(PeerReply::Secrets(reply))) => Ok(reply),
         Ok(Ok(_)) => Err("its response is unexpected: upgrade it to this release".to_owned()),
         Ok(Err(error)) => Err(error.to_string()),
@@ -168,7 +169,7 @@ async fn ask_one(node: &App, id: NodeId, call: &SecretsCall) -> Result<SecretsRe
 }
 
 /// Proposes a command on the leader's own behalf.
-pub(super) async fn change(node: &App, command: Command) -> anyhow::Result<()> {
+pub(super) async fn propose(node: &SharedNode, command: Command) -> anyhow::Result<()> {
     if let Err(error) = node.command(command).await {
         bail!("{} ({})", error.detail, error.cause.unwrap_or_default());
     }
@@ -180,13 +181,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_step_believes_the_one_before_and_the_last_has_the_new_key_alone() {
+    fn each_step_trusts_the_previous_key_until_only_the_new_remains() {
         let key = |byte| ClusterSecret::from_bytes([byte; 32]);
         let to = key(9).id();
         // Key 2 is left over from an interrupted rotation.
         let mut ring = KeyRing::new(vec![key(1), key(2), key(9)], Vec::new()).expect("a ring");
         let mut seen = Vec::new();
-        while let Some(after) = next(&ring, to).expect("a ring") {
+        while let Some(after) = next_ring(&ring, to).expect("a ring") {
             assert!(after.find(ring.first().id()).is_some() || ring.first().id() == to, "{after:?}");
             assert!(ring.find(after.first().id()).is_some());
             seen.push(after.keys().len());

@@ -3,9 +3,9 @@
 use super::check_name;
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
-use crate::service::files::{Paging, known_length};
+use crate::service::files::{PageParams, check_name_length};
 use ringmaster_domain::command;
-use ringmaster_domain::query::{self, GroupPage, GroupStat, MemberStat};
+use ringmaster_domain::query::{self, GroupMemberStat, GroupPage, GroupStat};
 
 impl Caller {
     /// The groups that the caller is in.
@@ -13,24 +13,26 @@ impl Caller {
     /// # Errors
     /// When the caller uses an access key.
     pub async fn groups(&self) -> ApiResult<Vec<GroupStat>> {
-        Ok(self.read(|store, who| query::groups_of(store, who.user)).await??)
+        Ok(self.read(|store, principal| query::groups_of(store, principal.user)).await??)
     }
 
     /// All groups.
     ///
     /// # Errors
     /// When the caller is not an admin.
-    pub async fn all_groups(&self, Paging { cursor, limit }: Paging) -> ApiResult<GroupPage> {
-        Ok(self.read_many(move |store, who| query::groups(store, who.user, cursor.as_deref(), limit)).await??)
+    pub async fn all_groups(&self, PageParams { cursor, limit }: PageParams) -> ApiResult<GroupPage> {
+        Ok(self
+            .read_many(move |store, principal| query::groups(store, principal.user, cursor.as_deref(), limit))
+            .await??)
     }
 
     /// The members of a group.
     ///
     /// # Errors
     /// When the caller is neither a member nor an admin.
-    pub async fn group_members(&self, group: String) -> ApiResult<Vec<MemberStat>> {
-        known_length(&group)?;
-        Ok(self.read_many(move |store, who| query::group_members(store, who.user, &group)).await??)
+    pub async fn group_members(&self, group: String) -> ApiResult<Vec<GroupMemberStat>> {
+        check_name_length(&group)?;
+        Ok(self.read_many(move |store, principal| query::group_members(store, principal.user, &group)).await??)
     }
 
     /// Creates an empty group.
@@ -47,7 +49,7 @@ impl Caller {
     /// # Errors
     /// When the caller is not an admin, or there is no such group.
     pub async fn remove_group(&self, name: String) -> ApiResult<()> {
-        known_length(&name)?;
+        check_name_length(&name)?;
         self.change_as_admin(|user| command::RemoveGroup { user, name }.into()).await.map(drop)
     }
 
@@ -56,8 +58,8 @@ impl Caller {
     /// # Errors
     /// When the caller does not manage the group, or there is no such user.
     pub async fn set_group_member(&self, group: String, username: String, manager: bool) -> ApiResult<()> {
-        known_length(&group)?;
-        known_length(&username)?;
+        check_name_length(&group)?;
+        check_name_length(&username)?;
         self.change(|user| command::SetGroupMember { user, group, username, manager }.into()).await.map(drop)
     }
 
@@ -66,8 +68,8 @@ impl Caller {
     /// # Errors
     /// When the caller does not manage the group, or the user is not in it.
     pub async fn drop_group_member(&self, group: String, username: String) -> ApiResult<()> {
-        known_length(&group)?;
-        known_length(&username)?;
+        check_name_length(&group)?;
+        check_name_length(&username)?;
         self.change(|user| command::DropGroupMember { user, group, username }.into()).await.map(drop)
     }
 }

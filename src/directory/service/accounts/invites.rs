@@ -4,12 +4,12 @@ use super::hash_of;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::rows::Invite;
-use ringmaster_domain::{Asked, Command, Outcome, Sha256, WallTime, command, query};
+use ringmaster_domain::{Command, FingerprintInput, Outcome, Sha256, WallTime, command, query};
 
 const DEFAULT_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// A new invitation with its secret, which is shown only once.
-pub struct MadeInvite {
+pub struct IssuedInvite {
     pub invite: String,
     pub hash: Sha256,
     pub expires_at: WallTime,
@@ -21,16 +21,16 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin.
-    pub async fn make_invite(&self, ttl_ms: Option<u64>) -> ApiResult<MadeInvite> {
-        let (node, user, name) = (self.node(), self.admin().await?, self.name());
+    pub async fn create_invite(&self, ttl_ms: Option<u64>) -> ApiResult<IssuedInvite> {
+        let (node, user, name) = (self.node(), self.admin().await?, self.operation_key());
         let invite = hex::encode(&node.data_key().mac("invite", &[&user.0.to_be_bytes(), name.id.as_bytes()])[..20]);
         let hash = hash_of(&invite);
         let ttl_ms = ttl_ms.unwrap_or(DEFAULT_TTL_MS);
         let command = Command::MakeInvite(command::MakeInvite { user, hash, ttl_ms });
-        match self.propose(name.operation(node, user, &Asked::change(command.clone())), command).await? {
+        match self.propose(name.operation(node, user, &FingerprintInput::change(command.clone())), command).await? {
             Outcome::Session { expires_at } => {
                 tracing::info!(%user, "an admin created an invitation");
-                Ok(MadeInvite { invite, hash, expires_at })
+                Ok(IssuedInvite { invite, hash, expires_at })
             }
             other => Err(ApiError::unexpected(&other)),
         }

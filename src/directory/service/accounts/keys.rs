@@ -2,11 +2,11 @@
 
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::{Caller, SecretKey};
-use crate::service::logins::Standing;
-use ringmaster_domain::query::{self, KeyStat};
-use ringmaster_domain::rows::{LinkTerms, ProgramKey, UploadTerms};
+use crate::service::logins::HashPriority;
+use ringmaster_domain::query::{self, AccessKeyStat};
+use ringmaster_domain::rows::{AccessKeyRow, LinkTerms, UploadTerms};
 use ringmaster_domain::terms::FileRef;
-use ringmaster_domain::{AccessKey, Asked, Outcome, Permission, Schema, WallTime, command};
+use ringmaster_domain::{AccessKey, FingerprintInput, Outcome, Permission, Schema, WallTime, command};
 use ringmaster_protocol::sealed::seal;
 
 /// The length of a secret key, which is a MAC truncated to 160 bits.
@@ -24,7 +24,7 @@ impl ImportedKey {
     /// # Errors
     /// When the ID or the secret has an unsupported length or character. The shortest secret is MinIO's.
     pub fn new(id: String, secret: &str) -> ApiResult<Self> {
-        let key = ProgramKey::key_of(&id).ok_or_else(|| ApiError::invalid(ProgramKey::ID_RULE))?;
+        let key = AccessKeyRow::key_of(&id).ok_or_else(|| ApiError::invalid(AccessKeyRow::ID_RULE))?;
         if !(8..=128).contains(&secret.len()) || secret.chars().any(char::is_control) {
             return Err(ApiError::invalid("a secret key must have 8 to 128 bytes and no control characters"));
         }
@@ -34,7 +34,7 @@ impl ImportedKey {
 
 /// The parameters of a new access key.
 #[derive(Clone, Debug)]
-pub struct NewKey {
+pub struct AccessKeySpec {
     /// A label chosen by the user.
     pub name: String,
     /// The file or folder to which the key is restricted, if any.
@@ -46,14 +46,14 @@ pub struct NewKey {
     pub downloads: Option<u32>,
     /// The limits of an upload link.
     pub uploads: Option<UploadTerms>,
-    /// See [`ProgramKey::manage`].
+    /// See [`AccessKeyRow::manage`].
     pub manage: bool,
     /// Replaces the generated ID and secret.
     pub imported: Option<ImportedKey>,
 }
 
 /// A new key with its secret.
-pub struct MadeKey {
+pub struct IssuedAccessKey {
     pub access_key: AccessKey,
     pub secret_key: String,
     pub expires_at: Option<WallTime>,
@@ -65,17 +65,26 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller uses an access key, cannot access `bound_to`, or has too many keys.
-    pub async fn make_key(&self, new: NewKey) -> ApiResult<MadeKey> {
-        let (node, actor, name) = (self.node(), self.actor().await?, self.name());
+    pub async fn create_key(&self, new: AccessKeySpec) -> ApiResult<IssuedAccessKey> {
+        let (node, actor, name) = (self.node(), self.actor().await?, self.operation_key());
         let user = actor.user;
-        let half = |of: &str| node.data_key().mac(of, &[&user.0.to_be_bytes(), name.id.as_bytes()]);
-        let NewKey { name: called, bound_to, permission, expires_at, password, downloads, uploads, manage, imported } =
-            new;
+        let derive = |label: &str| node.data_key().mac(label, &[&user.0.to_be_bytes(), name.id.as_bytes()]);
+        let AccessKeySpec {
+            name: key_name,
+            bound_to,
+            permission,
+            expires_at,
+            password,
+            downloads,
+            uploads,
+            manage,
+            imported,
+        } = new;
         let (imported_id, access_key, secret_key) = match imported {
             Some(ImportedKey { id, key, secret }) => (Some(id), key, secret.0.to_string()),
             None => {
-                let key = AccessKey(u128::from_be_bytes(*half("access key").first_chunk().unwrap_or(&[0; 16])));
-                (None, key, hex::encode(&half("secret key")[..SECRET_BYTES]))
+                let key = AccessKey(u128::from_be_bytes(*derive("access key").first_chunk().unwrap_or(&[0; 16])));
+                (None, key, hex::encode(&derive("secret key")[..SECRET_BYTES]))
             }
         };
         if password.as_ref().is_some_and(String::is_empty) {
@@ -93,17 +102,17 @@ impl Caller {
                 "{feature} are not available until all directory nodes are upgraded"
             )));
         }
-        let asked = match uploads {
-            Some(UploadTerms { max_files, max_bytes, .. }) => Asked::UploadLink {
-                name: called.clone(),
+        let request = match uploads {
+            Some(UploadTerms { max_files, max_bytes, .. }) => FingerprintInput::UploadLink {
+                name: key_name.clone(),
                 folder: bound_to.clone(),
                 expires_at,
                 password: password.clone(),
                 max_files,
                 max_bytes,
             },
-            None => Asked::Key {
-                name: called.clone(),
+            None => FingerprintInput::Key {
+                name: key_name.clone(),
                 bound_to: bound_to.clone(),
                 permission,
                 expires_at,
@@ -114,16 +123,16 @@ impl Caller {
                 imported_secret: imported_id.as_ref().map(|_| secret_key.clone()),
             },
         };
-        let operation = Some(name.operation(node, user, &asked));
+        let operation = Some(name.operation(node, user, &request));
         let password_hash = match password {
-            Some(password) => Some(node.passwords.hash(password, node.clock.random(), Standing::Known).await?),
+            Some(password) => Some(node.passwords.hash(password, node.clock.random(), HashPriority::Known).await?),
             None => None,
         };
         let has_terms = password_hash.is_some() || downloads.is_some() || uploads.is_some();
         let make = command::MakeKey {
             user,
             access_key,
-            name: called,
+            name: key_name,
             bound_to,
             permission,
             sealed: seal(&node.data_key(), access_key, &secret_key, node.clock.random()),
@@ -133,7 +142,7 @@ impl Caller {
             imported_id,
         };
         match node.propose(actor.proposal(operation, make)).await? {
-            Outcome::Key { access_key, expires_at } => Ok(MadeKey { access_key, secret_key, expires_at }),
+            Outcome::Key { access_key, expires_at } => Ok(IssuedAccessKey { access_key, secret_key, expires_at }),
             other => Err(ApiError::unexpected(&other)),
         }
     }
@@ -142,9 +151,9 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller uses an access key.
-    pub async fn keys(&self) -> ApiResult<Vec<KeyStat>> {
-        let floor = self.node().handle().cluster_time();
-        self.read_in_person(move |store, session| query::access_keys(store, session.user, floor)).await
+    pub async fn keys(&self) -> ApiResult<Vec<AccessKeyStat>> {
+        let min_time = self.node().handle().cluster_time();
+        self.read_in_person(move |store, session| query::access_keys(store, session.user, min_time)).await
     }
 
     /// # Errors

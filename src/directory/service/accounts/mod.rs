@@ -16,28 +16,30 @@ mod upload_links;
 mod users;
 
 pub use super::logins::check_password;
-pub use keys::{ImportedKey, MadeKey, NewKey};
-pub use links::{Link, OwnLink, no_link};
-pub use login::{Opened, log_in};
-pub use oidc::{Back, Shown, begin_sign_in, end_sign_in, entrance, log_in_by_issuer};
+pub use keys::{AccessKeySpec, ImportedKey, IssuedAccessKey};
+pub use links::{OwnLink, VisitedLink, invalid_link};
+pub use login::{IssuedSession, log_in};
+pub use oidc::{
+    OidcCallback, OidcCredential, begin_sign_in, handle_sign_in_callback, log_in_with_oidc, sign_in_entry_point,
+};
 pub use reset::reset_admin;
-pub use sessions::{Ended, no_session};
+pub use sessions::{SessionSelector, no_session};
 pub use signup::sign_up;
 pub use upload_links::LinkUpload;
-pub use users::OneTimeCode;
+pub use users::IssuedOneTimeCode;
 
-use super::caller::Connection;
+use super::caller::ClientConnection;
 use crate::error::{ApiError, ApiResult};
 use ringmaster_domain::{Outcome, Sha256, UserId};
-use ringmaster_listener::Block;
+use ringmaster_listener::AddressBlock;
 use ringmaster_platform::hashing::sha256;
 
 /// The longest username, in bytes.
-const LONGEST_NAME: usize = 64;
+const MAX_NAME_BYTES: usize = 64;
 
 /// Rejects an oversized name before any work is done, and before it can enter the Raft log. `apply` checks it again.
 fn check_name(username: &str) -> ApiResult<()> {
-    if username.len() > LONGEST_NAME {
+    if username.len() > MAX_NAME_BYTES {
         return Err(ApiError::invalid("the name is longer than 64 bytes: choose a shorter one"));
     }
     Ok(())
@@ -49,8 +51,8 @@ fn hash_of(secret: &str) -> Sha256 {
 }
 
 /// The client's address block, whose addresses share a rate limit.
-fn block(by: &Connection) -> Option<Block> {
-    by.address.map(Block::of)
+fn address_block(connection: &ClientConnection) -> Option<AddressBlock> {
+    connection.address.map(AddressBlock::of)
 }
 
 /// Extracts the user's id and name from an outcome.

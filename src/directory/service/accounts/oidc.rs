@@ -10,21 +10,21 @@ use subtle::ConstantTimeEq as _;
 use tokio::time::Instant;
 
 use super::signup::NOBODY;
-use super::{Opened, block, hash_of};
+use super::{IssuedSession, address_block, hash_of};
 use crate::error::{ApiError, ApiResult};
-use crate::node::{App, Node};
-use crate::service::caller::{Caller, Connection, OperationName, restoring};
-use crate::service::logins::oidc::{OidcLogins, Rights, with_suffix};
-use ringmaster_client::oidc::{Attempt, Claims, IdentityProviderError, describe_error, excerpt};
-use ringmaster_domain::query::Heard;
-use ringmaster_domain::rows::{Identity, NO_PASSWORD, User};
-use ringmaster_domain::{Asked, Command, Outcome, Proposal, ReadStore, UserId, command, query};
+use crate::node::{DirectoryNode, SharedNode};
+use crate::service::caller::{Caller, ClientConnection, OperationKey, restoring};
+use crate::service::logins::oidc::{ClaimedRights, OidcLogins, with_suffix};
+use ringmaster_client::oidc::{IdentityProviderError, OidcClaims, OidcLoginAttempt, describe_error, excerpt};
+use ringmaster_domain::query::ClaimsPreview;
+use ringmaster_domain::rows::{NO_PASSWORD, OidcIdentity, User};
+use ringmaster_domain::{Command, FingerprintInput, Outcome, Proposal, ReadStore, UserId, command, query};
 use ringmaster_platform::hashing::sha256;
 use ringmaster_protocol::problem::Code;
-use ringmaster_protocol::sign_in::{Came, LONGEST_CODE, SignIn};
+use ringmaster_protocol::sign_in::{MAX_CODE_BYTES, ProviderCallback, SignInCookie};
 
 /// The evidence of a login at the identity provider.
-pub enum Shown {
+pub enum OidcCredential {
     /// The browser's sign-in cookie, which holds the authorization code.
     Browser(Option<String>),
     /// A token that the provider has issued to a program.
@@ -33,7 +33,7 @@ pub enum Shown {
 
 /// The parameters of an OAuth authorization response.
 #[derive(Clone, Debug, Default)]
-pub struct Back {
+pub struct OidcCallback {
     pub state: String,
     pub code: Option<String>,
     pub issuer: Option<String>,
@@ -42,34 +42,34 @@ pub struct Back {
 }
 
 /// The ways in which a user can log in.
-pub struct WaysIn {
-    pub identity: Option<Identity>,
+pub struct AccountLoginMethods {
+    pub identity: Option<OidcIdentity>,
     pub password: bool,
 }
 
 /// The URL at which a browser starts single sign-on, and the provider's host; `None` if no provider is configured.
-pub fn entrance(node: &Node) -> Option<(String, String)> {
-    let by = node.by_issuer.as_ref()?;
-    let host = url::Url::parse(by.issuer.name()).ok()?.host_str()?.to_owned();
-    Some((format!("{}/oidc/begin", by.public_url), host))
+pub fn sign_in_entry_point(node: &DirectoryNode) -> Option<(String, String)> {
+    let oidc = node.oidc.as_ref()?;
+    let host = url::Url::parse(oidc.provider.name()).ok()?.host_str()?.to_owned();
+    Some((format!("{}/oidc/begin", oidc.public_url), host))
 }
 
 /// Starts a login. Returns the authorization URL, unless the provider is unavailable, and the sign-in cookie.
 ///
 /// # Errors
 /// When no identity provider is configured.
-pub async fn begin_sign_in(node: &App) -> ApiResult<(Option<String>, String)> {
-    let by = configured(node)?;
-    let redirect_uri = format!("{}/oidc/callback", by.public_url);
-    let mut sign_in = SignIn::begin(node.clock.random(), redirect_uri, node.clock.agreed_ms());
-    let sent = Sent::of(node, &sign_in);
-    let location = match by.place() {
-        Ok(_place) => by.issuer.authorization(sent.attempt(&sign_in)).await,
+pub async fn begin_sign_in(node: &SharedNode) -> ApiResult<(Option<String>, String)> {
+    let oidc = configured(node)?;
+    let redirect_uri = format!("{}/oidc/callback", oidc.public_url);
+    let mut sign_in = SignInCookie::begin(node.clock.random(), redirect_uri, node.clock.agreed_ms());
+    let secrets = OidcAttemptSecrets::of(node, &sign_in);
+    let location = match oidc.try_acquire() {
+        Ok(_permit) => oidc.provider.authorization(secrets.attempt(&sign_in)).await,
         Err(busy) => Err(IdentityProviderError::Unreachable(busy.detail)),
     };
     if let Err(error) = &location {
         tracing::warn!(%error, "single sign-on is unavailable");
-        sign_in.came = Came::Unavailable;
+        sign_in.came = ProviderCallback::Unavailable;
     }
     Ok((location.ok(), sign_in.seal(&node.data_key(), node.clock.random())))
 }
@@ -79,26 +79,32 @@ pub async fn begin_sign_in(node: &App) -> ApiResult<(Option<String>, String)> {
 ///
 /// # Errors
 /// When no identity provider is configured.
-pub async fn end_sign_in(node: &App, cookie: Option<String>, back: Back) -> ApiResult<Option<String>> {
-    let by = configured(node)?;
-    let Some(mut sign_in) = opened(node, cookie) else { return Ok(None) };
-    let own: bool = sign_in.state(&node.data_key()).as_bytes().ct_eq(back.state.as_bytes()).into();
-    if !own || sign_in.came != Came::Nothing {
+pub async fn handle_sign_in_callback(
+    node: &SharedNode,
+    cookie: Option<String>,
+    callback: OidcCallback,
+) -> ApiResult<Option<String>> {
+    let oidc = configured(node)?;
+    let Some(mut sign_in) = open_cookie(node, cookie) else { return Ok(None) };
+    let state_matches: bool = sign_in.state(&node.data_key()).as_bytes().ct_eq(callback.state.as_bytes()).into();
+    if !state_matches || sign_in.came != ProviderCallback::Nothing {
         return Ok(None);
     }
-    let named = match by.place() {
-        Ok(_place) => by.issuer.is_named(back.issuer.as_deref()).await,
+    let issuer_matches = match oidc.try_acquire() {
+        Ok(_permit) => oidc.provider.is_named(callback.issuer.as_deref()).await,
         Err(busy) => Err(IdentityProviderError::Unreachable(busy.detail)),
     };
-    let error = back.error.map(|error| describe_error(&error, back.error_description.as_deref()));
-    match (named, back.code) {
+    let error = callback.error.map(|error| describe_error(&error, callback.error_description.as_deref()));
+    match (issuer_matches, callback.code) {
         (Ok(true), _) if error.is_some() => {
             tracing::warn!(error = error.as_deref(), "the identity provider refused a login");
             sign_in.refuse(error);
         }
-        (Ok(true), Some(code)) if (1..=LONGEST_CODE).contains(&code.len()) => sign_in.came = Came::Code(code),
+        (Ok(true), Some(code)) if (1..=MAX_CODE_BYTES).contains(&code.len()) => {
+            sign_in.came = ProviderCallback::Code(code)
+        }
         (Ok(true), _) => {
-            tracing::warn!("an authorization response has no code, or one of more than {LONGEST_CODE} bytes");
+            tracing::warn!("an authorization response has no code, or one of more than {MAX_CODE_BYTES} bytes");
             sign_in.refuse(None);
         }
         // The error may be another provider's (RFC 9207, section 2.4), so the user does not see it.
@@ -108,7 +114,7 @@ pub async fn end_sign_in(node: &App, cookie: Option<String>, back: Back) -> ApiR
         }
         (Err(error), _) => {
             tracing::warn!(%error, "single sign-on is unavailable");
-            sign_in.came = Came::Unavailable;
+            sign_in.came = ProviderCallback::Unavailable;
         }
     }
     Ok(Some(sign_in.seal(&node.data_key(), node.clock.random())))
@@ -118,19 +124,29 @@ pub async fn end_sign_in(node: &App, cookie: Option<String>, back: Back) -> ApiR
 ///
 /// # Errors
 /// When authentication fails, the name is taken, or signup is not allowed.
-pub async fn log_in_by_issuer(node: &App, shown: Shown, by: &Connection, agent: String) -> ApiResult<Opened> {
-    let issuer = configured(node)?;
-    node.secrets.is_open()?;
-    let claims = prove(node, shown, by).await?;
-    let identity = identity(issuer, &claims);
-    let rights = issuer.rights(&claims);
-    let Account { user, admin, heard } = match known(node, &identity, &rights).await? {
+pub async fn log_in_with_oidc(
+    node: &SharedNode,
+    credential: OidcCredential,
+    connection: &ClientConnection,
+    agent: String,
+) -> ApiResult<IssuedSession> {
+    let oidc = configured(node)?;
+    node.secrets.require_data_key()?;
+    let claims = verify_credential(node, credential, connection).await?;
+    let identity = identity(oidc, &claims);
+    let rights = oidc.rights(&claims);
+    let OidcAccount { user, admin, claimed } = match existing_account(node, &identity, &rights).await? {
         Some(account) => account,
         None => {
-            let username = distinct_username(node, &identity, issuer.username(&claims)?).await?;
-            let (identity, vouched) = (identity.clone(), issuer.vouched);
-            change(node, by, command::EnrollIdentity { identity: identity.clone(), username, vouched }.into()).await?;
-            let account = known(node, &identity, &rights).await?.ok_or_else(unlinked)?;
+            let username = distinct_username(node, &identity, oidc.username(&claims)?).await?;
+            let (identity, vouched) = (identity.clone(), oidc.allows_signup);
+            propose_unauthenticated(
+                node,
+                connection,
+                command::EnrollIdentity { identity: identity.clone(), username, vouched }.into(),
+            )
+            .await?;
+            let account = existing_account(node, &identity, &rights).await?.ok_or_else(unlinked)?;
             tracing::info!(user_id = %account.user.user_id, "created an account at its first single sign-on");
             account
         }
@@ -138,13 +154,13 @@ pub async fn log_in_by_issuer(node: &App, shown: Shown, by: &Connection, agent: 
     if user.disabled {
         return Err(ApiError::new(Code::Forbidden, "this account is disabled: ask an admin"));
     }
-    issuer.log_missing_claims(&claims, user.user_id, heard.is_change);
-    heed(node, by, &identity, user.user_id, (admin, heard)).await?;
+    oidc.log_missing_claims(&claims, user.user_id, claimed.is_change);
+    sync_rights(node, connection, &identity, user.user_id, (admin, claimed)).await?;
     let token = hex::encode(node.clock.random::<32>());
-    let (token_hash, from) = (hash_of(&token), by.from());
+    let (token_hash, from) = (hash_of(&token), connection.address_text());
     let command = command::BeginIdentifiedSession { identity, token_hash, from, agent }.into();
     match node.propose(Proposal::new(command)).await? {
-        Outcome::Session { expires_at } => Ok(Opened { token, user: user.user_id, expires_at }),
+        Outcome::Session { expires_at } => Ok(IssuedSession { token, user: user.user_id, expires_at }),
         other => Err(ApiError::unexpected(&other)),
     }
 }
@@ -154,17 +170,18 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller has not logged in recently, or `credential` is invalid.
-    pub async fn link_identity(&self, shown: Shown) -> ApiResult<()> {
+    pub async fn link_identity(&self, credential: OidcCredential) -> ApiResult<()> {
         let node = self.node();
         // Authenticate the caller before revealing whether a provider is configured.
-        self.has_just_logged_in().await?;
-        let issuer = configured(node)?;
-        let claims = prove(node, shown, self.connection()).await.map_err(|error| match error.code {
-            // `Unauthenticated` would imply that the caller's own session is invalid.
-            Code::Unauthenticated => ApiError { code: Code::Forbidden, ..error },
-            _ => error,
-        })?;
-        let identity = identity(issuer, &claims);
+        self.require_recent_login().await?;
+        let oidc = configured(node)?;
+        let claims =
+            verify_credential(node, credential, self.connection()).await.map_err(|error| match error.code {
+                // `Unauthenticated` would imply that the caller's own session is invalid.
+                Code::Unauthenticated => ApiError { code: Code::Forbidden, ..error },
+                _ => error,
+            })?;
+        let identity = identity(oidc, &claims);
         self.change(|user| command::LinkIdentity { user, identity }.into()).await?;
         tracing::info!("a user linked an identity");
         Ok(())
@@ -178,40 +195,44 @@ impl Caller {
 
     /// # Errors
     /// When the credentials are invalid.
-    pub async fn ways_in(&self) -> ApiResult<WaysIn> {
+    pub async fn login_methods(&self) -> ApiResult<AccountLoginMethods> {
         let user = self.read_in_person(|store, session| query::user_by_id(store, session.user)).await?;
         let user = user.ok_or_else(unlinked)?;
-        Ok(WaysIn { password: user.password_hash != NO_PASSWORD, identity: user.identity })
+        Ok(AccountLoginMethods { password: user.password_hash != NO_PASSWORD, identity: user.identity })
     }
 }
 
-fn configured(node: &Node) -> ApiResult<&OidcLogins> {
+fn configured(node: &DirectoryNode) -> ApiResult<&OidcLogins> {
     let detail = "single sign-on is not configured (`oidc.issuer`): log in with a password";
-    node.by_issuer.as_ref().ok_or_else(|| ApiError::new(Code::NotFound, detail))
+    node.oidc.as_ref().ok_or_else(|| ApiError::new(Code::NotFound, detail))
 }
 
-fn identity(by: &OidcLogins, claims: &Claims) -> Identity {
-    Identity { issuer: by.issuer.name().to_owned(), subject: claims.subject.clone() }
+fn identity(oidc: &OidcLogins, claims: &OidcClaims) -> OidcIdentity {
+    OidcIdentity { issuer: oidc.provider.name().to_owned(), subject: claims.subject.clone() }
 }
 
-fn opened(node: &Node, cookie: Option<String>) -> Option<SignIn> {
-    SignIn::open(&node.data_key(), &cookie?, node.clock.agreed_ms())
+fn open_cookie(node: &DirectoryNode, cookie: Option<String>) -> Option<SignInCookie> {
+    SignInCookie::open(&node.data_key(), &cookie?, node.clock.agreed_ms())
 }
 
 /// Verifies the credential and returns its claims. Failures count against the client's address, like wrong passwords.
-async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
-    let issuer = configured(node)?;
-    let guess = node.guesses.begin_unnamed(block(by), Instant::now())?;
-    let _place = issuer.place()?;
-    let (found, by_browser) = match shown {
-        Shown::Token(token) => (issuer.issuer.verify(&token, None).await, false),
-        Shown::Browser(cookie) => {
-            let sign_in = opened(node, cookie).ok_or_else(none_under_way)?;
+async fn verify_credential(
+    node: &SharedNode,
+    credential: OidcCredential,
+    connection: &ClientConnection,
+) -> ApiResult<OidcClaims> {
+    let oidc = configured(node)?;
+    let attempt = node.login_throttle.begin_anonymous(address_block(connection), Instant::now())?;
+    let _permit = oidc.try_acquire()?;
+    let (found, by_browser) = match credential {
+        OidcCredential::Token(token) => (oidc.provider.verify(&token, None).await, false),
+        OidcCredential::Browser(cookie) => {
+            let sign_in = open_cookie(node, cookie).ok_or_else(no_pending_sign_in)?;
             let code = match &sign_in.came {
-                Came::Code(code) => code,
-                Came::Nothing => return Err(none_under_way()),
-                Came::Unavailable => return Err(unavailable()),
-                Came::Refused => {
+                ProviderCallback::Code(code) => code,
+                ProviderCallback::Nothing => return Err(no_pending_sign_in()),
+                ProviderCallback::Unavailable => return Err(unavailable()),
+                ProviderCallback::Refused => {
                     let reason = sign_in.refusal().map(|reason| format!(" ({reason})")).unwrap_or_default();
                     let detail = format!(
                         "the identity provider refused the login{reason}: try again, or log in with a password"
@@ -219,8 +240,8 @@ async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
                     return Err(ApiError::new(Code::Forbidden, detail));
                 }
             };
-            let sent = Sent::of(node, &sign_in);
-            (issuer.issuer.redeem(code, &sent.verifier, sent.attempt(&sign_in)).await, true)
+            let secrets = OidcAttemptSecrets::of(node, &sign_in);
+            (oidc.provider.redeem(code, &secrets.verifier, secrets.attempt(&sign_in)).await, true)
         }
     };
     let error = match found {
@@ -232,11 +253,11 @@ async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
         IdentityProviderError::Refused(_) => {
             // The request's own log line has level `debug` for this status.
             tracing::warn!(%error, "a single sign-on failed");
-            guess.ends(false, Instant::now());
-            none_under_way().because(&error)
+            attempt.finish(false, Instant::now());
+            no_pending_sign_in().because(&error)
         }
         IdentityProviderError::Token(fault) if !by_browser => {
-            guess.ends(false, Instant::now());
+            attempt.finish(false, Instant::now());
             ApiError::new(Code::Unauthenticated, fault.to_string())
         }
         // The data came directly from the provider, so the client is not at fault.
@@ -249,37 +270,37 @@ async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
 }
 
 /// The state, nonce and PKCE values derived for one login attempt.
-struct Sent {
+struct OidcAttemptSecrets {
     state: String,
     nonce: String,
     verifier: String,
     challenge: String,
 }
 
-impl Sent {
-    fn of(node: &Node, sign_in: &SignIn) -> Self {
+impl OidcAttemptSecrets {
+    fn of(node: &DirectoryNode, sign_in: &SignInCookie) -> Self {
         let verifier = sign_in.verifier(&node.data_key());
         let challenge = URL_SAFE_NO_PAD.encode(sha256(&verifier).0);
         Self { state: sign_in.state(&node.data_key()), nonce: sign_in.nonce(&node.data_key()), verifier, challenge }
     }
 
-    fn attempt<'a>(&'a self, sign_in: &'a SignIn) -> Attempt<'a> {
+    fn attempt<'a>(&'a self, sign_in: &'a SignInCookie) -> OidcLoginAttempt<'a> {
         let Self { state, nonce, challenge, .. } = self;
-        Attempt { state, nonce, challenge, redirect_uri: &sign_in.redirect_uri }
+        OidcLoginAttempt { state, nonce, challenge, redirect_uri: &sign_in.redirect_uri }
     }
 }
 
 /// An account, and the effect of a login's claims on it.
-struct Account {
+struct OidcAccount {
     user: User,
     /// Whether the provider makes the user an admin.
     admin: bool,
-    heard: Heard,
+    claimed: ClaimsPreview,
 }
 
-/// Adds a suffix to a name that belongs to another user of the same provider. Any other account with that name may be this
-/// user's own, so the name is left for `EnrollIdentity` to refuse, with the advice to link the account.
-async fn distinct_username(node: &App, identity: &Identity, username: String) -> ApiResult<String> {
+/// Adds a suffix to a name that belongs to another user of the same provider. Any other account with that name may be
+/// this user's own, so the name is left for `EnrollIdentity` to refuse, with the advice to link the account.
+async fn distinct_username(node: &SharedNode, identity: &OidcIdentity, username: String) -> ApiResult<String> {
     let name = username.clone();
     let holder = node.handle().read(move |store: &dyn ReadStore| query::user_by_name(store, &name)).await?;
     let holder = holder.and_then(|user| user.identity);
@@ -287,11 +308,16 @@ async fn distinct_username(node: &App, identity: &Identity, username: String) ->
     Ok(if is_namesake { with_suffix(&username, &identity.subject) } else { username })
 }
 
-/// Finds the account of an identity. Unknown rights are replaced with the current ones, which therefore stay as they are.
-async fn known(node: &App, identity: &Identity, rights: &Rights) -> ApiResult<Option<Account>> {
+/// Finds the account of an identity. Unknown rights are replaced with the current ones, which therefore stay as they
+/// are.
+async fn existing_account(
+    node: &SharedNode,
+    identity: &OidcIdentity,
+    rights: &ClaimedRights,
+) -> ApiResult<Option<OidcAccount>> {
     let (identity, rights) = (identity.clone(), rights.clone());
-    let look = move |store: &dyn ReadStore| {
-        let known = match query::user_by_identity(store, &identity)? {
+    let read = move |store: &dyn ReadStore| {
+        let existing_account = match query::user_by_identity(store, &identity)? {
             Some(user) => {
                 let admin = rights.admin.unwrap_or(user.admin && user.admin_by_issuer);
                 let groups: Vec<String> = match rights.groups {
@@ -301,28 +327,28 @@ async fn known(node: &App, identity: &Identity, rights: &Rights) -> ApiResult<Op
                         query::groups_of(store, user.user_id)?.into_iter().flatten().map(|group| group.name).collect()
                     }
                 };
-                let heard = query::heard(store, &user, admin, &groups)?;
-                Some(Account { user, admin, heard })
+                let claimed = query::claims_preview(store, &user, admin, &groups)?;
+                Some(OidcAccount { user, admin, claimed })
             }
             None => None,
         };
-        Ok((known, query::is_restoring(store)?))
+        Ok((existing_account, query::is_restoring(store)?))
     };
-    match node.handle().read(look).await? {
+    match node.handle().read(read).await? {
         (_, true) => Err(restoring()),
         (known, false) => Ok(known),
     }
 }
 
 /// Updates the user's provider-managed admin right and groups to match the claims.
-async fn heed(
-    node: &App,
-    by: &Connection,
-    identity: &Identity,
+async fn sync_rights(
+    node: &SharedNode,
+    connection: &ClientConnection,
+    identity: &OidcIdentity,
     user_id: UserId,
-    (admin, heard): (bool, Heard),
+    (admin, claimed): (bool, ClaimsPreview),
 ) -> ApiResult<()> {
-    let Heard { is_change, groups, unknown, full } = heard;
+    let ClaimsPreview { is_change, groups, unknown, full } = claimed;
     if !unknown.is_empty() {
         let (count, some) = (unknown.len(), unknown.iter().take(10).map(|name| excerpt(name)).collect::<Vec<_>>());
         let detail = "ignoring claimed groups that do not exist: create them, or map them with `oidc.group_map`";
@@ -333,16 +359,21 @@ async fn heed(
         tracing::warn!(%user_id, ?full, "{detail}");
     }
     if is_change {
-        change(node, by, command::HeedIssuer { identity: identity.clone(), admin, groups }.into()).await?;
+        propose_unauthenticated(
+            node,
+            connection,
+            command::HeedIssuer { identity: identity.clone(), admin, groups }.into(),
+        )
+        .await?;
         tracing::info!(%user_id, says_admin = admin, "updated a user's rights from the identity provider's claims");
     }
     Ok(())
 }
 
 /// Proposes a command for a client that is not logged in yet. The operation records its address in the audit log.
-async fn change(node: &App, by: &Connection, command: Command) -> ApiResult<()> {
-    let name = OperationName::of_signup(node, None, "", by);
-    let operation = Some(name.operation(node, NOBODY, &Asked::change(command.clone())));
+async fn propose_unauthenticated(node: &SharedNode, connection: &ClientConnection, command: Command) -> ApiResult<()> {
+    let name = OperationKey::for_signup(node, None, "", connection);
+    let operation = Some(name.operation(node, NOBODY, &FingerprintInput::change(command.clone())));
     node.propose(Proposal { operation, ..Proposal::new(command) }).await.map(drop)
 }
 
@@ -350,7 +381,7 @@ fn unlinked() -> ApiError {
     ApiError::new(Code::Unauthenticated, "the account has just changed: log in again")
 }
 
-fn none_under_way() -> ApiError {
+fn no_pending_sign_in() -> ApiError {
     let detail = "this single sign-on attempt was not started in this browser, was already used, or took longer than \
         ten minutes: start the login again";
     ApiError::new(Code::Unauthenticated, detail)

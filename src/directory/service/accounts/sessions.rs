@@ -7,11 +7,11 @@ use ringmaster_domain::{Command, command};
 use ringmaster_protocol::problem::Code;
 
 /// The maximum age of a login that counts as recent.
-const JUST_MS: u64 = 15 * 60 * 1000;
+const RECENT_LOGIN_MS: u64 = 15 * 60 * 1000;
 
 /// The sessions to end.
 #[derive(Clone, Copy, Debug)]
-pub enum Ended {
+pub enum SessionSelector {
     One([u8; 16]),
     /// All except the current session.
     Others,
@@ -24,8 +24,8 @@ impl Caller {
     /// # Errors
     /// When the credentials are invalid.
     pub async fn sessions(&self) -> ApiResult<(Vec<SessionStat>, [u8; 16])> {
-        let floor = self.node().handle().cluster_time();
-        self.read_in_person(move |store, session| Ok((query::sessions(store, session.user, floor)?, session.mark)))
+        let min_time = self.node().handle().cluster_time();
+        self.read_in_person(move |store, session| Ok((query::sessions(store, session.user, min_time)?, session.mark)))
             .await
     }
 
@@ -33,19 +33,19 @@ impl Caller {
     ///
     /// # Errors
     /// When there is no such session.
-    pub async fn end_sessions(&self, which: Ended) -> ApiResult<()> {
+    pub async fn end_sessions(&self, which: SessionSelector) -> ApiResult<()> {
         let node = self.node();
         let command = match which {
-            Ended::One(mark) => {
-                let floor = node.handle().cluster_time();
-                let found =
-                    self.read_in_person(move |store, session| query::session_called(store, session.user, &mark, floor));
+            SessionSelector::One(mark) => {
+                let min_time = node.handle().cluster_time();
+                let found = self
+                    .read_in_person(move |store, session| query::session_by_id(store, session.user, &mark, min_time));
                 let found = found.await?;
                 Command::CloseSession(command::CloseSession { token_hash: found.ok_or_else(no_session)? })
             }
-            Ended::Others | Ended::All => {
+            SessionSelector::Others | SessionSelector::All => {
                 let session = self.session().await?;
-                let keep = matches!(which, Ended::Others).then_some(session.token_hash);
+                let keep = matches!(which, SessionSelector::Others).then_some(session.token_hash);
                 Command::EndSessions(command::EndSessions { user: session.user, keep })
             }
         };
@@ -56,10 +56,10 @@ impl Caller {
     ///
     /// # Errors
     /// When the session was opened more than a quarter of an hour ago.
-    pub(super) async fn has_just_logged_in(&self) -> ApiResult<()> {
+    pub(super) async fn require_recent_login(&self) -> ApiResult<()> {
         let opened = self.read_in_person(|store, session| query::opened_at(store, &session.token_hash)).await?;
         let since = opened.map_or(u64::MAX, |at| self.node().clock.agreed_ms().saturating_sub(at.0));
-        if since > JUST_MS {
+        if since > RECENT_LOGIN_MS {
             let detail = "this action requires a login within the last 15 minutes: log out, log in again, and retry";
             return Err(ApiError::new(Code::Forbidden, detail));
         }

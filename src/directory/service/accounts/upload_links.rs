@@ -1,14 +1,14 @@
-//! Uploads through a link. The state machine chooses the name and enforces the limits on files and bytes; this module bounds
-//! concurrency, and keeps errors from telling the visitor anything about the directory or its owner.
+//! Uploads through a link. The state machine chooses the name and enforces the limits on files and bytes; this module
+//! bounds concurrency, and keeps errors from telling the visitor anything about the directory or its owner.
 
 use std::task::Poll;
 
 use futures_util::{StreamExt as _, stream};
 
-use super::links::{Link, no_link};
+use super::links::{VisitedLink, invalid_link};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use crate::service::files::{Length, Storing, Target, path_ref};
+use crate::service::files::{DeclaredLength, StoreRequest, StoreTarget, path_ref};
 use crate::transfer::upload::UploadBody;
 use ringmaster_domain::Sha256;
 use ringmaster_protocol::problem::Code;
@@ -29,7 +29,12 @@ impl Caller {
     /// # Errors
     /// When the link is not an upload link or still needs its password, when a limit is reached, and as for
     /// [`Self::store`].
-    pub async fn upload_by_link(&self, link: &Link, upload: LinkUpload<'_>, body: UploadBody<'_>) -> ApiResult<u64> {
+    pub async fn upload_by_link(
+        &self,
+        link: &VisitedLink,
+        upload: LinkUpload<'_>,
+        body: UploadBody<'_>,
+    ) -> ApiResult<u64> {
         if link.uploads.is_none() {
             return Err(ApiError::new(Code::Forbidden, "this link does not accept uploads"));
         }
@@ -41,8 +46,8 @@ impl Caller {
             return Err(ApiError::new(Code::InvalidPath, "a file name must not be empty or contain a slash"));
         }
         let _in_progress = self.node().shedding.begin_link_upload(link.key)?;
-        let length = upload.length.map_or(Length::Unknown, Length::Known);
-        let storing = Storing { target: Target::New(at), length, digest: upload.digest };
+        let length = upload.length.map_or(DeclaredLength::Unknown, DeclaredLength::Known);
+        let request = StoreRequest { target: StoreTarget::New(at), length, digest: upload.digest };
         let mut received = 0_u64;
         let stored = {
             let mut counted = stream::poll_fn(|cx| {
@@ -52,7 +57,7 @@ impl Caller {
                 }
                 frame
             });
-            self.store(storing, MEDIA_TYPE.to_owned().into(), &mut counted).await
+            self.store(request, MEDIA_TYPE.to_owned().into(), &mut counted).await
         };
         match stored {
             Ok(stat) => Ok(stat.content.map_or(0, |content| content.size)),
@@ -60,10 +65,11 @@ impl Caller {
         }
     }
 
-    /// Replaces the messages that could name a path, a user or the owner's free space. The file has at least `size` bytes.
+    /// Replaces the messages that could name a path, a user or the owner's free space. The file has at least `size`
+    /// bytes.
     async fn for_visitor(&self, error: ApiError, size: u64) -> ApiError {
         let detail = match error.code {
-            Code::Unauthenticated | Code::NotFound => return no_link(),
+            Code::Unauthenticated | Code::NotFound => return invalid_link(),
             Code::Forbidden => "the folder does not accept this file: ask the person who sent you the link".to_owned(),
             Code::Locked => "the folder does not accept files at the moment: try again later".to_owned(),
             Code::QuotaExceeded => match self.link(None).await {

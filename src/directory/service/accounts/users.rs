@@ -3,9 +3,9 @@
 use super::hash_of;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use crate::service::files::{Paging, known_length};
+use crate::service::files::{PageParams, check_name_length};
 use ringmaster_domain::query::{self, UserPage, UserStat};
-use ringmaster_domain::{Asked, Command, Sha256, UserId, WallTime, command};
+use ringmaster_domain::{Command, FingerprintInput, Sha256, UserId, WallTime, command};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::setup::SetupCode;
 
@@ -13,7 +13,7 @@ use ringmaster_protocol::setup::SetupCode;
 const CODE_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// A code with which a user sets a password. It is shown only once.
-pub struct OneTimeCode {
+pub struct IssuedOneTimeCode {
     pub username: String,
     pub code: String,
     pub expires_at: WallTime,
@@ -24,7 +24,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin.
-    pub async fn users(&self, Paging { cursor, limit }: Paging) -> ApiResult<UserPage> {
+    pub async fn users(&self, PageParams { cursor, limit }: PageParams) -> ApiResult<UserPage> {
         Ok(self.read_many_as_admin(move |store| query::users(store, cursor.as_deref(), limit)).await??)
     }
 
@@ -33,15 +33,15 @@ impl Caller {
     /// # Errors
     /// When the caller is not an admin, or there is no such user.
     pub async fn user_named(&self, username: String) -> ApiResult<UserStat> {
-        known_length(&username)?;
-        self.read_as_admin(move |store| query::user_stat(store, &username)).await?.ok_or_else(nobody)
+        check_name_length(&username)?;
+        self.read_as_admin(move |store| query::user_stat(store, &username)).await?.ok_or_else(no_such_user)
     }
 
     /// Creates an account, and returns the code for its first password.
     ///
     /// # Errors
     /// When the caller is not an admin, or the name is taken.
-    pub async fn add_user(&self, username: String) -> ApiResult<OneTimeCode> {
+    pub async fn add_user(&self, username: String) -> ApiResult<IssuedOneTimeCode> {
         let make = |user, username, code_hash| command::AddAccount { user, username, code_hash, ttl_ms: CODE_TTL_MS };
         self.with_code(username, |user, name, hash| make(user, name, hash).into()).await
     }
@@ -50,7 +50,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin, or there is no such user.
-    pub async fn reset_user(&self, username: String) -> ApiResult<OneTimeCode> {
+    pub async fn reset_user(&self, username: String) -> ApiResult<IssuedOneTimeCode> {
         let make =
             |user, username, code_hash| command::ResetPassword { user, username, code_hash, ttl_ms: CODE_TTL_MS };
         self.with_code(username, |user, name, hash| make(user, name, hash).into()).await
@@ -61,17 +61,17 @@ impl Caller {
         &self,
         username: String,
         make: impl FnOnce(UserId, String, Sha256) -> Command + Send,
-    ) -> ApiResult<OneTimeCode> {
-        known_length(&username)?;
-        let (node, admin, name) = (self.node(), self.admin().await?, self.name());
+    ) -> ApiResult<IssuedOneTimeCode> {
+        check_name_length(&username)?;
+        let (node, admin, name) = (self.node(), self.admin().await?, self.operation_key());
         let mac =
             node.data_key().mac("one-time code", &[&admin.0.to_be_bytes(), name.id.as_bytes(), username.as_bytes()]);
         let code = SetupCode::from_mac(&mac).to_string();
         let command = make(admin, username.clone(), hash_of(&code));
-        self.propose(name.operation(node, admin, &Asked::change(command.clone())), command).await?;
+        self.propose(name.operation(node, admin, &FingerprintInput::change(command.clone())), command).await?;
         tracing::info!(%admin, "an admin issued a one-time code for a user");
         let expires_at = WallTime(node.clock.agreed_ms().saturating_add(CODE_TTL_MS));
-        Ok(OneTimeCode { username, code, expires_at })
+        Ok(IssuedOneTimeCode { username, code, expires_at })
     }
 
     /// Disables or enables an account, and grants or revokes admin rights. `None` leaves a value unchanged.
@@ -79,12 +79,12 @@ impl Caller {
     /// # Errors
     /// When the caller is not an admin, or there is no such user.
     pub async fn set_user(&self, username: String, disabled: Option<bool>, admin: Option<bool>) -> ApiResult<UserStat> {
-        known_length(&username)?;
+        check_name_length(&username)?;
         let name = username.clone();
         self.change_as_admin(|user| command::SetAccount { user, username: name, disabled, admin }.into()).await?;
         let by = self.user().await?;
         tracing::info!(admin = %by, ?disabled, is_admin = ?admin, "an admin changed an account");
-        self.shown(username).await?.ok_or_else(nobody)
+        self.read_user_unchecked(username).await?.ok_or_else(no_such_user)
     }
 
     /// Sets a user's quota. 0 means unlimited, and `None` the policy's default.
@@ -98,7 +98,7 @@ impl Caller {
         max_files: Option<u64>,
     ) -> ApiResult<UserStat> {
         let user = self.user_named(username.clone()).await?.user_id;
-        self.change_of(self.user().await?, command::SetQuota { user, max_bytes, max_files }.into()).await?;
+        self.change_as_user(self.user().await?, command::SetQuota { user, max_bytes, max_files }.into()).await?;
         tracing::info!(user_id = user.0, ?max_bytes, ?max_files, "an admin set a user's quota");
         self.user_named(username).await
     }
@@ -109,21 +109,21 @@ impl Caller {
     /// # Errors
     /// When the caller is not an admin, or there is no such user.
     pub async fn remove_user(&self, username: String, heir: Option<String>) -> ApiResult<Option<UserStat>> {
-        known_length(&username)?;
-        heir.as_deref().map_or(Ok(()), known_length)?;
+        check_name_length(&username)?;
+        heir.as_deref().map_or(Ok(()), check_name_length)?;
         let name = username.clone();
         self.change_as_admin(|user| command::RemoveAccount { user, username: name, heir }.into()).await?;
         let by = self.user().await?;
         tracing::info!(admin = %by, "an admin requested the removal of an account");
-        self.shown(username).await
+        self.read_user_unchecked(username).await
     }
 
     /// Skips the admin check, because the preceding change may have revoked the caller's own admin rights.
-    async fn shown(&self, username: String) -> ApiResult<Option<UserStat>> {
+    async fn read_user_unchecked(&self, username: String) -> ApiResult<Option<UserStat>> {
         Ok(self.node().handle().read(move |store| query::user_stat(store, &username)).await?)
     }
 }
 
-fn nobody() -> ApiError {
+fn no_such_user() -> ApiError {
     ApiError::new(Code::NotFound, "there is no user of that name: check the list of users")
 }

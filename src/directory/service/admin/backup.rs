@@ -13,8 +13,8 @@ use tokio::sync::{Semaphore, mpsc};
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
 use crate::service::caller::Caller;
-use crate::transfer::download::{Blob, Download, DownloadError, SourceFailed, download};
-use ringmaster_backup::{Head, write_index};
+use crate::transfer::download::{DownloadError, DownloadStream, ExpectedBlob, SourceFailure, download};
+use ringmaster_backup::{BackupIndexHeader, write_index};
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{BlobId, Fault, HoldId, ReadStore, backup_retention, command, query};
 use ringmaster_platform::host::is_simulated;
@@ -22,12 +22,12 @@ use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// Index chunks, of about 64 KiB each, that are buffered for the network.
-const WAITING: usize = 8;
+const MAX_QUEUED_CHUNKS: usize = 8;
 /// A reader that stalls this long is disconnected, because its stream pins a database snapshot.
-const STALL: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A streamed index. A final error means that it is incomplete.
-type Index = BoxStream<'static, Result<Bytes, String>>;
+type IndexStream = BoxStream<'static, Result<Bytes, String>>;
 
 impl Caller {
     /// Suspends garbage collection for `ttl_ms`, or renews such a hold.
@@ -54,7 +54,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin, there is no leader, or too many index streams are running.
-    pub async fn backup_index(&self) -> ApiResult<Index> {
+    pub async fn backup_index(&self) -> ApiResult<IndexStream> {
         self.admin().await?;
         let node = self.node();
         let permit = node.index_streams.clone().try_acquire_owned().map_err(|_| {
@@ -65,19 +65,27 @@ impl Caller {
         })?;
         self.note_backup().await?;
         // The simulator's only thread must never wait for the reader.
-        let waiting = if is_simulated() { Semaphore::MAX_PERMITS } else { WAITING };
-        let (sender, mut pieces) = mpsc::channel::<Result<Bytes, String>>(waiting);
+        let capacity = if is_simulated() { Semaphore::MAX_PERMITS } else { MAX_QUEUED_CHUNKS };
+        let (sender, mut chunks) = mpsc::channel::<Result<Bytes, String>>(capacity);
         let (handle, clock) = (node.handle().clone(), node.clock.clone());
         task::spawn(async move {
-            let (runtime, last) = (tokio::runtime::Handle::current(), sender.clone());
+            let (runtime, error_sender) = (tokio::runtime::Handle::current(), sender.clone());
             let write = move |store: &dyn ReadStore, applied: u64| {
                 let cluster = query::cluster_info(store)?
                     .ok_or_else(|| Fault("the cluster is not initialized yet".to_owned()))?;
                 let schema = query::schema(store)?.map_or(0, |schema| schema.0);
-                let head = Head::new(cluster.cluster_id.to_string(), cluster.name, applied, schema, clock.wall_ms());
-                write_index(store, &head, &mut |piece| {
-                    let is_sent = match sender.try_send(Ok(piece.into())) {
-                        Err(TrySendError::Full(piece)) => runtime.block_on(sender.send_timeout(piece, STALL)).is_ok(),
+                let head = BackupIndexHeader::new(
+                    cluster.cluster_id.to_string(),
+                    cluster.name,
+                    applied,
+                    schema,
+                    clock.wall_ms(),
+                );
+                write_index(store, &head, &mut |chunk| {
+                    let is_sent = match sender.try_send(Ok(chunk.into())) {
+                        Err(TrySendError::Full(chunk)) => {
+                            runtime.block_on(sender.send_timeout(chunk, STALL_TIMEOUT)).is_ok()
+                        }
                         sent => sent.is_ok(),
                     };
                     is_sent.then_some(()).ok_or_else(|| Fault("the client stopped reading the index".to_owned()))
@@ -86,22 +94,22 @@ impl Caller {
             if let Err(error) = handle.read_whole(write).await {
                 tracing::warn!(%error, "an index transfer was incomplete");
                 // The error aborts the connection, so the client knows that the index is incomplete.
-                let _ = last.send_timeout(Err(error.to_string()), STALL).await;
+                let _ = error_sender.send_timeout(Err(error.to_string()), STALL_TIMEOUT).await;
             }
             drop(permit);
         });
         // Wait for the first chunk, so that a node without a leader responds with an error status.
-        let first = match pieces.recv().await {
+        let first = match chunks.recv().await {
             Some(Ok(first)) => first,
             Some(Err(cause)) => return Err(ApiError::no_leader().because(cause)),
             None => return Err(ApiError::internal("the index stream ended before its first block")),
         };
-        let rest = stream::unfold((Some(first), pieces), |(first, mut pieces)| async move {
+        let rest = stream::unfold((Some(first), chunks), |(first, mut chunks)| async move {
             let next = match first {
                 Some(first) => Some(Ok(first)),
-                None => pieces.recv().await,
+                None => chunks.recv().await,
             };
-            next.map(|next| (next, (None, pieces)))
+            next.map(|next| (next, (None, chunks)))
         });
         Ok(rest.boxed())
     }
@@ -124,10 +132,10 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin, or no copy can be read.
-    pub async fn backup_blob(&self, blob_id: BlobId, range: Range<u64>) -> ApiResult<Option<Download>> {
+    pub async fn backup_blob(&self, blob_id: BlobId, range: Range<u64>) -> ApiResult<Option<DownloadStream>> {
         let node = self.node();
-        let reading =
-            self.read_as_admin(move |store| Ok((query::holders(store, blob_id)?, query::is_named(store, blob_id)?)));
+        let reading = self
+            .read_as_admin(move |store| Ok((query::holders(store, blob_id)?, query::is_referenced(store, blob_id)?)));
         // A written-off blob has a record but no holder.
         let (holders, is_named) = reading.await?;
         if holders.is_empty() && !is_named {
@@ -139,11 +147,12 @@ impl Caller {
             return Ok(None);
         }
         let reporter = node.clone();
-        let report = move |failed: SourceFailed| {
-            reporter.note_blob_error(&failed.error);
+        let report = move |failed: SourceFailure| {
+            reporter.record_blob_error(&failed.error);
             tracing::warn!(server_id = %failed.server_id, error = %failed.error, "cannot read a copy for a backup");
         };
-        let opened = download(node.blobs.clone(), Blob { id: blob_id, sha256: None }, sources, range, report).await;
+        let opened =
+            download(node.blobs.clone(), ExpectedBlob { id: blob_id, sha256: None }, sources, range, report).await;
         opened.map(Some).map_err(unavailable)
     }
 }

@@ -2,24 +2,24 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::Directory;
+use crate::DirectoryServer;
 use crate::error::ApiResult;
-use crate::node::{App, Node};
+use crate::node::{DirectoryNode, SharedNode};
 use ringmaster_domain::terms::{Policy, SignupMode};
 use ringmaster_domain::{command, query};
 
-impl Directory {
+impl DirectoryServer {
     /// The node's shared state. It keeps the databases open until it is dropped.
     #[doc(hidden)]
-    pub fn node(&self) -> App {
+    pub fn node(&self) -> SharedNode {
         self.node.clone()
     }
 }
 
-impl Node {
+impl DirectoryNode {
     /// Whether this node has a leader, has caught up, and has the cluster's data key.
     pub fn accepts_logins(&self) -> bool {
-        self.handle().status().ready && self.secrets.is_open().is_ok()
+        self.handle().status().ready && self.secrets.require_data_key().is_ok()
     }
 
     /// Whether a file server has registered, as far as this node has applied the log.
@@ -52,8 +52,8 @@ impl Node {
 
     /// Requires invitations for signups, unless an admin has chosen a mode.
     ///
-    /// It replaces the whole policy, because a change of one value needs an admin's account. Call it only at startup, when
-    /// no other change of the policy is expected.
+    /// It replaces the whole policy, because a change of one value needs an admin's account. Call it only at startup,
+    /// when no other change of the policy is expected.
     ///
     /// # Errors
     /// When there is no leader.

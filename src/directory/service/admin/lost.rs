@@ -8,10 +8,12 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use crate::transfer::refill::refill;
 use crate::transfer::upload::UploadBody;
-use ringmaster_domain::query::{self, Loss, LossScan};
+use ringmaster_domain::query::{self, LossKind, LossScan};
 use ringmaster_domain::rows::{Extent, Server};
 use ringmaster_domain::{ExtentAt, FileId, Outcome, RejectionKind, Schema, ServerId, command};
-use ringmaster_protocol::lost::{LossState, LostExtent, LostExtents, LostFile, LostFiles, Readable, WrittenOff};
+use ringmaster_protocol::lost::{
+    LossState, LostExtentInfo, LostExtentList, LostFileInfo, LostFileList, ReadableResponse, WriteOffResponse,
+};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
@@ -24,14 +26,14 @@ impl Caller {
 
     /// # Errors
     /// When the caller is not an admin, or the cursor is invalid.
-    pub async fn lost_files(&self, cursor: Option<String>) -> ApiResult<LostFiles> {
+    pub async fn lost_files(&self, cursor: Option<String>) -> ApiResult<LostFileList> {
         let silent = self.silent_servers().await?;
         let page = self
             .read_many_as_admin(move |store| {
-                query::lost_files(&Loss::assuming_down(store, &silent)?, cursor.as_deref())
+                query::lost_files(&LossKind::assuming_down(store, &silent)?, cursor.as_deref())
             })
             .await??;
-        let files = page.items.into_iter().map(|file| LostFile {
+        let files = page.items.into_iter().map(|file| LostFileInfo {
             file_id: file.file_id.0,
             owner: file.owner,
             path: file.path,
@@ -41,21 +43,21 @@ impl Caller {
             size: file.size,
             state: state(file.loss),
         });
-        Ok(LostFiles { files: files.collect(), next_cursor: page.next })
+        Ok(LostFileList { files: files.collect(), next_cursor: page.next })
     }
 
     /// # Errors
     /// When the caller is not an admin, or the cursor is invalid.
-    pub async fn lost_extents(&self, cursor: Option<String>) -> ApiResult<LostExtents> {
-        let (now, grace_ms) = (self.node().handle().cluster_time(), self.node().settings.patience.out_ms);
+    pub async fn lost_extents(&self, cursor: Option<String>) -> ApiResult<LostExtentList> {
+        let (now, grace_ms) = (self.node().handle().cluster_time(), self.node().settings.grace_periods.out_ms);
         let silent = self.silent_servers().await?;
         let away = silent.clone();
         let reading = self.read_many_as_admin(move |store| {
-            let assumed = Loss::assuming_down(store, &away)?;
+            let assumed = LossKind::assuming_down(store, &away)?;
             query::lost_extents(&assumed, now.max(query::cluster_time(store)?), grace_ms, cursor.as_deref())
         });
         let page = reading.await??;
-        let extents = page.items.into_iter().map(|lost| LostExtent {
+        let extents = page.items.into_iter().map(|lost| LostExtentInfo {
             content_id: lost.at.content_id.to_string(),
             offset: lost.at.offset,
             blob_id: lost.extent.blob_id.to_string(),
@@ -67,7 +69,7 @@ impl Caller {
             needs_write_off: lost.needs_write_off,
             blocked: undecided(&lost.extent, &silent).or(lost.blocked),
         });
-        Ok(LostExtents { extents: extents.collect(), next_cursor: page.next })
+        Ok(LostExtentList { extents: extents.collect(), next_cursor: page.next })
     }
 
     /// Stores the bytes of a lost extent again. Does nothing if the extent is readable or deleted by now.
@@ -84,7 +86,7 @@ impl Caller {
         Box::pin(async move {
             let silent = self.silent_servers().await?;
             let reading = self.read_as_admin(move |store| {
-                let extent = query::lost_extent(&Loss::assuming_down(store, &silent)?, at)?;
+                let extent = query::lost_extent(&LossKind::assuming_down(store, &silent)?, at)?;
                 Ok(extent.map(|extent| (undecided(&extent, &silent), extent)))
             });
             let extent = match reading.await? {
@@ -104,42 +106,42 @@ impl Caller {
 
     /// # Errors
     /// When the caller is not an admin, an upgrade is incomplete, or a file server with a copy may only be restarting.
-    pub async fn write_off(&self, extents: Vec<ExtentAt>) -> ApiResult<WrittenOff> {
+    pub async fn write_off(&self, extents: Vec<ExtentAt>) -> ApiResult<WriteOffResponse> {
         if self.read_as_admin(|store| query::schema(store)).await? < Some(Schema::THIRD) {
             return Err(ApiError::invalid(
                 "data can be written off only when the cluster's upgrade is complete: see docs/operate/upgrading.md",
             ));
         }
-        let grace_ms = self.node().settings.patience.out_ms;
+        let grace_ms = self.node().settings.grace_periods.out_ms;
         let outcome = self.change_as_admin(|_| command::WriteOff { extents, grace_ms }.into()).await?;
         let Outcome::Progress { rows, .. } = outcome else { return Err(ApiError::unexpected(&outcome)) };
         tracing::warn!(extents = rows, "an admin wrote off lost extents");
-        Ok(WrittenOff { extents: rows.into() })
+        Ok(WriteOffResponse { extents: rows.into() })
     }
 
-    /// Whether the records name a copy of every byte of a file. Any user may ask. A file that is not found is reported as
-    /// unreadable, so that clients can tell it from a release without this call.
+    /// Whether the records name a copy of every byte of a file. Any user may ask. A file that is not found is reported
+    /// as unreadable, so that clients can tell it from a release without this call.
     ///
     /// # Errors
     /// When it is a directory.
-    pub async fn readable(&self, file_id: FileId) -> ApiResult<Readable> {
+    pub async fn readable(&self, file_id: FileId) -> ApiResult<ReadableResponse> {
         let mut scan = LossScan::default();
         loop {
             let silent = self.silent_servers().await?;
-            let reading = self.read_many(move |store, who| {
-                let store = &Loss::assuming_down(store, &silent)?;
-                Ok((query::file_loss(store, who.user, file_id, scan)?, !query::may_have_losses(store)?))
+            let reading = self.read_many(move |store, principal| {
+                let store = &LossKind::assuming_down(store, &silent)?;
+                Ok((query::file_loss(store, principal.user, file_id, scan)?, !query::may_have_losses(store)?))
             });
             let (scanned, all_readable) = reading.await?;
             scan = match scanned {
                 Err(rejection) if rejection.kind == RejectionKind::NotFound => {
-                    return Ok(Readable { readable: false, all_readable });
+                    return Ok(ReadableResponse { readable: false, all_readable });
                 }
                 scanned => scanned?,
             };
-            let readable = scan.loss <= Some(Loss::Unverified);
+            let readable = scan.loss <= Some(LossKind::Unverified);
             if scan.is_finished || all_readable || !readable {
-                return Ok(Readable { readable, all_readable: all_readable && readable });
+                return Ok(ReadableResponse { readable, all_readable: all_readable && readable });
             }
         }
     }
@@ -151,11 +153,11 @@ fn undecided(extent: &Extent, silent: &BTreeSet<ServerId>) -> Option<String> {
     Some(format!("file server {id} does not respond, and may only be restarting: try again when it is declared down"))
 }
 
-const fn state(loss: Loss) -> LossState {
+const fn state(loss: LossKind) -> LossState {
     match loss {
-        Loss::Unverified => LossState::Unverified,
-        Loss::WrittenOff => LossState::WrittenOff,
-        Loss::Unreachable => LossState::Unreachable,
-        Loss::Damaged => LossState::Damaged,
+        LossKind::Unverified => LossState::Unverified,
+        LossKind::WrittenOff => LossState::WrittenOff,
+        LossKind::Unreachable => LossState::Unreachable,
+        LossKind::Damaged => LossState::Damaged,
     }
 }

@@ -2,13 +2,13 @@
 //! repeating the request reports its progress.
 
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
+use crate::node::SharedNode;
 use crate::service::caller::Caller;
 use ringmaster_config::{BaseUrl, MemberUrl};
-use ringmaster_consensus::{MembershipChange, MembershipError, MembershipProgress, Stage};
+use ringmaster_consensus::{MembershipChange, MembershipError, MembershipProgress, MembershipStage};
 use ringmaster_domain::Schema;
 use ringmaster_domain::command::CheckState;
-use ringmaster_protocol::admin::{MemberProgress, MemberStage, NodeCheck, ReplicaCheck};
+use ringmaster_protocol::admin::{MemberProgress, MemberStage, NodeCheck, ReplicaCheckResponse};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
@@ -53,7 +53,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin, or the cluster is still at schema 1.
-    pub async fn start_replica_check(&self) -> ApiResult<ReplicaCheck> {
+    pub async fn start_replica_check(&self) -> ApiResult<ReplicaCheckResponse> {
         self.admin().await?;
         let handle = self.node().handle();
         if handle.schema() < Schema::SECOND {
@@ -69,7 +69,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin.
-    pub async fn replica_check(&self) -> ApiResult<ReplicaCheck> {
+    pub async fn replica_check(&self) -> ApiResult<ReplicaCheckResponse> {
         // A linearizable read, so this node has applied every check that was started before.
         self.admin().await?;
         let check = self.node().handle().replica_check();
@@ -79,11 +79,11 @@ impl Caller {
             (node.digest, node.rows) = (member.digest, member.rows);
             node
         });
-        Ok(ReplicaCheck::new(check.index, nodes.collect()))
+        Ok(ReplicaCheckResponse::new(check.index, nodes.collect()))
     }
 
     async fn change_nodes(&self, change: MembershipChange) -> ApiResult<MemberProgress> {
-        Ok(shown(&self.node().handle().change(change).await?))
+        Ok(to_member_progress(&self.node().handle().change(change).await?))
     }
 }
 
@@ -92,7 +92,7 @@ impl Caller {
 /// # Errors
 /// When the change is invalid or not possible now.
 pub(crate) async fn add_node(
-    at: &App,
+    local: &SharedNode,
     node: u64,
     url: &str,
     peer: &str,
@@ -102,7 +102,7 @@ pub(crate) async fn add_node(
     if node == 0 {
         return Err(ApiError::invalid("0 is not a valid node id: ids start at 1"));
     }
-    Ok(shown(&at.handle().change(change(node, url, peer)).await?))
+    Ok(to_member_progress(&local.handle().change(change(node, url, peer)).await?))
 }
 
 fn addresses(url: &str, peer: &str) -> ApiResult<(String, String)> {
@@ -111,22 +111,22 @@ fn addresses(url: &str, peer: &str) -> ApiResult<(String, String)> {
     Ok((url.as_str().to_owned(), peer.as_str().to_owned()))
 }
 
-fn shown(progress: &MembershipProgress) -> MemberProgress {
+fn to_member_progress(progress: &MembershipProgress) -> MemberProgress {
     MemberProgress {
         node_id: progress.node,
         stage: match progress.stage {
-            Stage::Greeting => MemberStage::Greeting,
+            MembershipStage::Greeting => MemberStage::Greeting,
             // The public enum is closed, so a learner that has joined is `catching_up` and `done`.
-            Stage::CatchingUp | Stage::Learner => MemberStage::CatchingUp,
-            Stage::Promoting => MemberStage::Promoting,
-            Stage::Voter => MemberStage::Voter,
-            Stage::Removing => MemberStage::Removing,
-            Stage::Removed => MemberStage::Removed,
-            Stage::Moving => MemberStage::Moving,
-            Stage::Moved => MemberStage::Moved,
-            Stage::HandingOver => MemberStage::HandingOver,
-            Stage::Leads => MemberStage::Leads,
-            Stage::Rising | Stage::Risen => MemberStage::Rising,
+            MembershipStage::CatchingUp | MembershipStage::Learner => MemberStage::CatchingUp,
+            MembershipStage::Promoting => MemberStage::Promoting,
+            MembershipStage::Voter => MemberStage::Voter,
+            MembershipStage::Removing => MemberStage::Removing,
+            MembershipStage::Removed => MemberStage::Removed,
+            MembershipStage::Moving => MemberStage::Moving,
+            MembershipStage::Moved => MemberStage::Moved,
+            MembershipStage::HandingOver => MemberStage::HandingOver,
+            MembershipStage::Leads => MemberStage::Leads,
+            MembershipStage::Rising | MembershipStage::Risen => MemberStage::Rising,
         },
         done: progress.is_done(),
         lag: progress.lag,

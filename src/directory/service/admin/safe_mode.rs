@@ -4,7 +4,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::safe_mode::{self, MAX_DETAIL_BYTES, SafeModeReason};
 use ringmaster_domain::{command, query};
-use ringmaster_protocol::safe_mode::{SafeMode, SafeModeCause, SafeModeChange};
+use ringmaster_protocol::safe_mode::{SafeModeCause, SafeModeChange, SafeModeResponse};
 
 const REASONS: [(SafeModeReason, &str); 6] = [
     (SafeModeReason::Operator, "operator"),
@@ -20,14 +20,14 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not logged in.
-    pub async fn safe_mode(&self) -> ApiResult<SafeMode> {
+    pub async fn safe_mode(&self) -> ApiResult<SafeModeResponse> {
         let read = self.read_many(|store, _| {
             Ok((safe_mode::causes(store)?, query::pending_deletions(store)?, query::policy(store)?))
         });
         let (causes, pending, policy) = read.await?;
-        let mut shown = SafeMode::default();
-        shown.on = !causes.is_empty();
-        for safe_mode::Cause { reason, detail } in causes {
+        let mut status = SafeModeResponse::default();
+        status.on = !causes.is_empty();
+        for safe_mode::SafeModeTrigger { reason, detail } in causes {
             let mut cause = SafeModeCause::default();
             REASONS
                 .iter()
@@ -35,15 +35,15 @@ impl Caller {
                 .map_or("", |(_, name)| name)
                 .clone_into(&mut cause.reason);
             cause.detail = detail;
-            shown.causes.push(cause);
+            status.causes.push(cause);
         }
-        shown.released_copies = pending.released;
-        shown.orphans = pending.orphans;
-        shown.orphan_bytes = pending.orphan_bytes;
-        shown.unconfirmed_orphans = pending.unconfirmed_orphans;
-        shown.quarantine_ms = policy.quarantine_ms();
-        shown.truncated = pending.truncated;
-        Ok(shown)
+        status.released_copies = pending.released;
+        status.orphans = pending.orphans;
+        status.orphan_bytes = pending.orphan_bytes;
+        status.unconfirmed_orphans = pending.unconfirmed_orphans;
+        status.quarantine_ms = policy.quarantine_ms();
+        status.truncated = pending.truncated;
+        Ok(status)
     }
 
     /// Turns safe mode on or off.

@@ -8,19 +8,19 @@ use tokio::time::timeout;
 
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
-use crate::node::App;
+use crate::node::SharedNode;
 use crate::service::caller::Caller;
 use crate::service::status::file_at_risk;
 use ringmaster_client::blobs::{BlobError, ServerAddress};
 use ringmaster_domain::rows::SweepKind;
 use ringmaster_domain::{Command, ServerId, command, plan, query};
-use ringmaster_protocol::admin::{RingPlan, ScrubFailure, Scrubbing};
+use ringmaster_protocol::admin::{RingPlan, ScrubFailure, ScrubResponse};
 use ringmaster_protocol::api::ServerInfo;
 use ringmaster_protocol::problem::Code;
 
 /// How long a file server may take to acknowledge a scrub request.
-const SCRUB_PATIENCE: Duration = Duration::from_secs(5);
-const ASKED_AT_ONCE: usize = 32;
+const SCRUB_START_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_CONCURRENT_CALLS: usize = 32;
 
 impl Caller {
     /// Starts or cancels the drain of a file server.
@@ -34,7 +34,7 @@ impl Caller {
         };
         self.change_as_admin(drain).await?;
         tracing::info!(%server_id, cancel, "an admin started or cancelled the drain of a file server");
-        self.server_shown(server_id).await
+        self.read_server_info(server_id).await
     }
 
     /// Announces a restart of a file server, for which repair waits up to `within`. `None` cancels the announcement.
@@ -45,7 +45,7 @@ impl Caller {
         let within_ms = within.map_or(0, |within| u64::try_from(within.as_millis()).unwrap_or(u64::MAX));
         self.change_as_admin(|_| command::AwaitReturn { server_id, within_ms }.into()).await?;
         tracing::info!(%server_id, within_ms, "an admin announced the restart of a file server");
-        self.server_shown(server_id).await
+        self.read_server_info(server_id).await
     }
 
     /// One page of a dry run: the data that would become unreadable without the `absent` servers, and the copies to
@@ -53,28 +53,29 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin, or there is no such server.
-    pub async fn ring_plan(&self, away: BTreeSet<ServerId>, cursor: Option<String>) -> ApiResult<RingPlan> {
-        let (node, servers) = (self.node(), away.clone());
-        let looking = self.read_many_as_admin(move |store| {
-            let page = query::absence(store, &away, cursor.as_deref())?;
+    pub async fn ring_plan(&self, absent: BTreeSet<ServerId>, cursor: Option<String>) -> ApiResult<RingPlan> {
+        let (node, servers) = (self.node(), absent.clone());
+        let read = self.read_many_as_admin(move |store| {
+            let page = query::absence(store, &absent, cursor.as_deref())?;
             Ok((page, query::ring(store)?))
         });
-        let (page, ring) = looking.await?;
+        let (page, ring) = read.await?;
         let page = page?;
         let others = ring.servers.iter().filter(|server| server.is_eligible() && !servers.contains(&server.server_id));
-        let room = others.map(|server| node.servers.last(server.server_id).map(|heartbeat| heartbeat.free));
+        let free_space =
+            others.map(|server| node.servers.last_heartbeat(server.server_id).map(|heartbeat| heartbeat.free));
         Ok(RingPlan {
             unreadable: page.unreadable,
             unreadable_bytes: page.unreadable_bytes,
             copies: page.copies,
             bytes: page.bytes,
-            room: room.sum(),
+            room: free_space.sum(),
             files: page.files.iter().map(file_at_risk).collect(),
             next_cursor: page.next,
         })
     }
 
-    async fn server_shown(&self, server_id: ServerId) -> ApiResult<ServerInfo> {
+    async fn read_server_info(&self, server_id: ServerId) -> ApiResult<ServerInfo> {
         let (node, ring) = (self.node(), self.node().handle().read(|store| query::ring(store)).await?);
         let servers = node.server_infos(&ring).await?;
         servers.into_iter().find(|server| server.server_id == server_id.0).ok_or_else(|| unknown(server_id))
@@ -91,11 +92,11 @@ impl Caller {
         if let (Err(rejection), ring) = reading.await? {
             let error = ApiError::from(rejection);
             let server = ring.servers.iter().find(|server| server.server_id == server_id);
-            let held_up = server.and_then(|server| node.emptying_held_up(&ring, server));
+            let blocker = server.and_then(|server| node.drain_blocker(&ring, server));
             if error.code != Code::NotEmpty {
                 return Err(error);
             }
-            let blocked = held_up.map(|why| format!("; the drain is blocked: {why}")).unwrap_or_default();
+            let blocked = blocker.map(|reason| format!("; the drain is blocked: {reason}")).unwrap_or_default();
             let detail = format!(
                 "{}{blocked}. Data without a usable copy cannot be moved: if `ringmaster lost list` shows any, refill it \
                  or write it off",
@@ -103,8 +104,8 @@ impl Caller {
             );
             return Err(ApiError::new(error.code, detail));
         }
-        if let Some(why) = node.release_blockers(vec![server_id]).await?.remove(&server_id) {
-            return Err(ApiError::new(Code::NotEmpty, why));
+        if let Some(reason) = node.release_blockers(vec![server_id]).await?.remove(&server_id) {
+            return Err(ApiError::new(Code::NotEmpty, reason));
         }
         self.change_as_admin(|_| command::RemoveServer { server_id }.into()).await?;
         tracing::info!(%server_id, "an admin removed a file server");
@@ -116,17 +117,17 @@ impl Caller {
     /// # Errors
     /// When the caller is not an admin, or rebalancing is impossible.
     pub async fn rebalance(&self, stop: bool) -> ApiResult<()> {
-        let refusals = self.node().servers.refusals();
-        let hindrance = self.read_as_admin(move |store| plan::hindrance(store, &refusals)).await?;
-        if let Some(why) = hindrance.filter(|_| !stop) {
-            return Err(ApiError::new(Code::StorageFull, format!("cannot rebalance: {why}")));
+        let write_errors = self.node().servers.write_errors();
+        let blocker = self.read_as_admin(move |store| plan::blocked_reason(store, &write_errors)).await?;
+        if let Some(reason) = blocker.filter(|_| !stop) {
+            return Err(ApiError::new(Code::StorageFull, format!("cannot rebalance: {reason}")));
         }
         let kind = SweepKind::Balance;
         let command = match stop {
             true => Command::StopSweep(command::StopSweep { kind }),
             false => Command::StartSweep(command::StartSweep { kind }),
         };
-        self.change_of(self.user().await?, command).await?;
+        self.change_as_user(self.user().await?, command).await?;
         tracing::info!(stop, "an admin started or stopped a rebalance");
         Ok(())
     }
@@ -135,7 +136,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin, or that server is not up.
-    pub async fn scrub(&self, wanted: Option<ServerId>) -> ApiResult<Scrubbing> {
+    pub async fn scrub(&self, wanted: Option<ServerId>) -> ApiResult<ScrubResponse> {
         let (node, servers) = (self.node(), self.read_as_admin(|store| query::servers(store)).await?);
         if let Some(id) = wanted {
             let server = servers.iter().find(|server| server.server_id == id).ok_or_else(|| unknown(id))?;
@@ -146,17 +147,17 @@ impl Caller {
                 ));
             }
         }
-        let asked = |id: ServerId| wanted.is_none_or(|wanted| wanted == id);
-        let serving = servers.iter().filter(|server| server.is_serving() && asked(server.server_id));
+        let is_selected = |id: ServerId| wanted.is_none_or(|wanted| wanted == id);
+        let serving = servers.iter().filter(|server| server.is_serving() && is_selected(server.server_id));
         let addresses: Vec<ServerAddress> = serving.map(address).collect();
         let outcomes = stream::iter(addresses).map(async |at| (at.server_id, begin_scrub(node, &at).await));
-        let outcomes: Vec<_> = outcomes.buffer_unordered(ASKED_AT_ONCE).collect().await;
-        let mut scrubbing = Scrubbing::default();
+        let outcomes: Vec<_> = outcomes.buffer_unordered(MAX_CONCURRENT_CALLS).collect().await;
+        let mut scrubbing = ScrubResponse::default();
         for (id, outcome) in outcomes {
             match outcome {
                 Ok(()) => scrubbing.started.push(id.0),
                 Err(error) => {
-                    node.note_blob_error(&error);
+                    node.record_blob_error(&error);
                     scrubbing.failed.push(ScrubFailure { server_id: id.0, reason: error.to_string() });
                 }
             }
@@ -167,9 +168,9 @@ impl Caller {
     }
 }
 
-async fn begin_scrub(node: &App, at: &ServerAddress) -> Result<(), BlobError> {
-    timeout(SCRUB_PATIENCE, node.blobs.scrub(at)).await.unwrap_or_else(|_| {
-        let cause = format!("no response within {} s", SCRUB_PATIENCE.as_secs());
+async fn begin_scrub(node: &SharedNode, at: &ServerAddress) -> Result<(), BlobError> {
+    timeout(SCRUB_START_TIMEOUT, node.blobs.scrub(at)).await.unwrap_or_else(|_| {
+        let cause = format!("no response within {} s", SCRUB_START_TIMEOUT.as_secs());
         Err(BlobError::Unreachable { server_id: at.server_id, cause })
     })
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::hooks::Bug;
+use crate::hooks::DirectoryBug;
 use ringmaster_domain::terms::Operation;
 use ringmaster_domain::{AccessKey, ClientInfo, Command, Permit, Proposal, Sha256, UserId};
 
 /// A user, with the credentials that each proposal carries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Actor {
+pub(crate) struct CommandActor {
     pub(crate) user: UserId,
     /// The access key, if any. `apply` restricts each change to its scope.
     pub(super) key: Option<AccessKey>,
@@ -20,13 +20,13 @@ pub(crate) struct Actor {
     pub(super) client: Option<Arc<ClientInfo>>,
 }
 
-impl Actor {
+impl CommandActor {
     /// The cluster itself.
     pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None, permit: None, client: None };
 
     /// The actor of a commit that comes long after its credentials were checked. Only an injected bug makes it differ.
     pub(crate) fn for_commit(self) -> Self {
-        Self { session: self.session.filter(|_| !Bug::SessionNotInCommit.is_injected()), ..self }
+        Self { session: self.session.filter(|_| !DirectoryBug::SessionNotInCommit.is_injected()), ..self }
     }
 
     /// Builds a proposal. Without an `operation`, the command must be idempotent.

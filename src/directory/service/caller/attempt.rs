@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::proof::{Known, Now, Proof};
+use super::credential::{AuthTime, AuthenticatedUser, CallerCredential};
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
+use crate::node::SharedNode;
 use ringmaster_domain::{Fault, ReadStore};
 use ringmaster_protocol::problem::Code;
 
@@ -26,21 +26,21 @@ impl SecretAttempt {
     /// [`CallerCredential::check`] under the limit.
     pub(super) fn check(
         &self,
-        node: &App,
-        proof: &Proof,
+        node: &SharedNode,
+        credential: &CallerCredential,
         address: Option<IpAddr>,
         store: &dyn ReadStore,
-        now: Now,
-    ) -> Result<ApiResult<Option<Known>>, Fault> {
-        let known = proof.check(store, &node.data_key(), now, |key, is_wrong| {
-            self.0.get_or_init(|| node.secret_guesses.record(key, address, is_wrong, Instant::now()));
+        now: AuthTime,
+    ) -> Result<ApiResult<Option<AuthenticatedUser>>, Fault> {
+        let principal = credential.check(store, &node.data_key(), now, |key, is_wrong| {
+            self.0.get_or_init(|| node.secret_throttle.record(key, address, is_wrong, Instant::now()));
         })?;
-        Ok(refuse_for(self.0.get().copied().flatten()).map(|()| known))
+        Ok(refuse_for(self.0.get().copied().flatten()).map(|()| principal))
     }
 }
 
 pub(super) fn refuse_for(wait: Option<Duration>) -> ApiResult<()> {
     let detail = "too many requests from this address had a wrong secret or signature for this access key: check the \
                   secret key, wait a while, then try again";
-    wait.map_or(Ok(()), |wait| Err(ApiError::new(Code::TooManyRequests, detail).after(wait)))
+    wait.map_or(Ok(()), |wait| Err(ApiError::new(Code::TooManyRequests, detail).retry_after(wait)))
 }

@@ -2,25 +2,25 @@
 
 use futures_util::future::BoxFuture;
 
-use super::{Caller, Connection};
+use super::{Caller, ClientConnection};
 use crate::error::{ApiError, ApiResult};
-use crate::node::Node;
+use crate::node::DirectoryNode;
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::{LockProof, Operation};
-use ringmaster_domain::{AccessKey, Asked, Command, Outcome, Sha256, UserId};
+use ringmaster_domain::{AccessKey, Command, FingerprintInput, Outcome, Sha256, UserId};
+use ringmaster_protocol::link_pass::LIFETIME_MS;
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_protocol::visit::LIFETIME_MS;
 
 /// The longest key that a client may send. `domain` allows two more bytes for the namespace prefix.
-const LONGEST_KEY: usize = 250;
+const MAX_KEY_BYTES: usize = 250;
 /// How long the outcome is retained under a node-generated key. Only the node retries with it, within seconds, or
 /// minutes if copies must be rewritten.
-const KEPT_MS: u64 = 10 * 60 * 1000;
+const GENERATED_KEY_TTL_MS: u64 = 10 * 60 * 1000;
 
-/// The namespaces of a client's idempotency keys. The beginnings of uploads have their own, because a client may send one key
-/// with every request of an upload, including the one that finishes it.
+/// The namespaces of a client's idempotency keys. The beginnings of uploads have their own, because a client may send
+/// one key with every request of an upload, including the one that finishes it.
 #[derive(Clone, Copy)]
-pub(crate) enum KeySpace {
+pub(crate) enum IdempotencyNamespace {
     Changes,
     Uploads,
     UploadsInParts,
@@ -32,42 +32,44 @@ impl Caller {
     ///
     /// # Errors
     /// When the key is empty or too long.
-    pub fn under(mut self, key: Option<String>) -> ApiResult<Self> {
-        check_key(key.as_deref())?;
-        self.change_name = key;
+    pub fn with_idempotency_key(mut self, key: Option<String>) -> ApiResult<Self> {
+        check_idempotency_key(key.as_deref())?;
+        self.idempotency_key = key;
         Ok(self)
     }
 
-    pub(crate) fn change_name(&self) -> Option<&str> {
-        self.change_name.as_deref()
+    pub(crate) fn idempotency_key(&self) -> Option<&str> {
+        self.idempotency_key.as_deref()
     }
 
     /// The key of the next change. If the client sent none, it is generated, so that the node can retry safely after a
     /// leader change.
-    pub(crate) fn name(&self) -> OperationName {
-        self.name_in(KeySpace::Changes)
+    pub(crate) fn operation_key(&self) -> OperationKey {
+        self.operation_key_in(IdempotencyNamespace::Changes)
     }
 
-    fn name_in(&self, space: KeySpace) -> OperationName {
+    fn operation_key_in(&self, space: IdempotencyNamespace) -> OperationKey {
         // Client keys and generated keys have different prefixes, so they cannot collide.
         let prefix = match space {
-            KeySpace::Changes => 'c',
-            KeySpace::Uploads => 'u',
-            KeySpace::UploadsInParts => 'm',
+            IdempotencyNamespace::Changes => 'c',
+            IdempotencyNamespace::Uploads => 'u',
+            IdempotencyNamespace::UploadsInParts => 'm',
         };
-        match &self.change_name {
-            Some(key) => self.with_terms(OperationName::of_client(format!("{prefix}:{key}"), &self.by)),
-            None => self.fresh_name(),
+        match &self.idempotency_key {
+            Some(key) => {
+                self.with_request_options(OperationKey::for_client(format!("{prefix}:{key}"), &self.connection))
+            }
+            None => self.fresh_operation_key(),
         }
     }
 
-    fn with_terms(&self, name: OperationName) -> OperationName {
-        OperationName { shown: self.shown.clone(), keeps_parents: !self.is_s3, ..name }
+    fn with_request_options(&self, key: OperationKey) -> OperationKey {
+        OperationKey { lock_tokens: self.lock_tokens.clone(), keeps_parents: !self.is_s3, ..key }
     }
 
     /// A generated key, for a further change in a request whose idempotency key is already used.
-    pub(crate) fn fresh_name(&self) -> OperationName {
-        self.with_terms(OperationName::fresh(&self.node, &self.by))
+    pub(crate) fn fresh_operation_key(&self) -> OperationKey {
+        self.with_request_options(OperationKey::fresh(&self.node, &self.connection))
     }
 
     /// Proposes the command that `make` builds for the caller, under an idempotency key.
@@ -84,25 +86,30 @@ impl Caller {
         make: Box<dyn FnOnce(UserId) -> Command + Send + 'a>,
     ) -> BoxFuture<'a, ApiResult<Outcome>> {
         Box::pin(async move {
-            let actor = match self.known().get() {
+            let actor = match self.cached_actor().get() {
                 Some(actor) => actor.clone(),
                 None => self.look(|_, _| Ok(Ok(()))).await?.0,
             };
             let command = make(actor.user);
-            let operation = self.name().operation(&self.node, actor.user, &Asked::change(command.clone()));
+            let operation =
+                self.operation_key().operation(&self.node, actor.user, &FingerprintInput::change(command.clone()));
             self.node.propose(actor.proposal(Some(operation), command)).await
         })
     }
 
     /// Like `change`, when the caller's user id is already known.
-    pub(crate) async fn change_of(&self, user: UserId, command: Command) -> ApiResult<Outcome> {
-        let operation = self.name().operation(&self.node, user, &Asked::change(command.clone()));
+    pub(crate) async fn change_as_user(&self, user: UserId, command: Command) -> ApiResult<Outcome> {
+        let operation = self.operation_key().operation(&self.node, user, &FingerprintInput::change(command.clone()));
         self.propose(operation, command).await
     }
 
     /// Makes a change once, under the client's key in `space`.
-    pub(crate) async fn change_in(&self, space: KeySpace, command: Command) -> ApiResult<Outcome> {
-        let operation = self.name_in(space).operation(&self.node, self.user().await?, &Asked::change(command.clone()));
+    pub(crate) async fn change_in(&self, space: IdempotencyNamespace, command: Command) -> ApiResult<Outcome> {
+        let operation = self.operation_key_in(space).operation(
+            &self.node,
+            self.user().await?,
+            &FingerprintInput::change(command.clone()),
+        );
         self.propose(operation, command).await
     }
 
@@ -127,8 +134,8 @@ pub(crate) fn entry(outcome: Outcome) -> ApiResult<Stat> {
 
 /// # Errors
 /// When the key is empty or too long.
-pub(crate) fn check_key(key: Option<&str>) -> ApiResult<()> {
-    if key.is_some_and(|key| !(1..=LONGEST_KEY).contains(&key.len())) {
+pub(crate) fn check_idempotency_key(key: Option<&str>) -> ApiResult<()> {
+    if key.is_some_and(|key| !(1..=MAX_KEY_BYTES).contains(&key.len())) {
         return Err(ApiError::invalid("the Idempotency-Key must have 1 to 250 characters: use a UUID"));
     }
     Ok(())
@@ -136,70 +143,86 @@ pub(crate) fn check_key(key: Option<&str>) -> ApiResult<()> {
 
 /// The idempotency key and request options that all attempts of an operation share.
 #[derive(Clone, Debug)]
-pub(crate) struct OperationName {
+pub(crate) struct OperationKey {
     pub(crate) id: String,
     /// Whether this node generated the key, so that no client can retry with it.
-    is_own: bool,
-    from: String,
-    shown: Vec<LockProof>,
+    is_generated: bool,
+    address: String,
+    lock_tokens: Vec<LockProof>,
     keeps_parents: bool,
 }
 
-impl OperationName {
+impl OperationKey {
     /// The key of a signup. There is no user yet, so it is scoped to the username, which keeps equal keys of unrelated
     /// clients apart.
-    pub(crate) fn of_signup(node: &Node, key: Option<&str>, username: &str, by: &Connection) -> Self {
+    pub(crate) fn for_signup(
+        node: &DirectoryNode,
+        key: Option<&str>,
+        username: &str,
+        connection: &ClientConnection,
+    ) -> Self {
         match key {
             Some(key) => {
                 let mac = node.data_key().mac("signup key", &[username.as_bytes(), key.as_bytes()]);
-                Self::of_client(format!("s:{}", hex::encode(mac)), by)
+                Self::for_client(format!("s:{}", hex::encode(mac)), connection)
             }
-            None => Self::fresh(node, by),
+            None => Self::fresh(node, connection),
         }
     }
 
     /// The key of a visit to a link. Visits by one visitor within the same hour, the lifetime of a pass, are one
     /// operation.
-    pub(crate) fn of_visit(node: &Node, link: AccessKey, visitor: Option<&str>, by: &Connection) -> Self {
-        let Some(visitor) = visitor else { return Self::fresh(node, by) };
+    pub(crate) fn for_visit(
+        node: &DirectoryNode,
+        link: AccessKey,
+        visitor: Option<&str>,
+        connection: &ClientConnection,
+    ) -> Self {
+        let Some(visitor) = visitor else { return Self::fresh(node, connection) };
         let hour = (node.clock.agreed_ms() / LIFETIME_MS).to_be_bytes();
         let mac = node.data_key().mac("visitor of a link", &[&link.0.to_be_bytes(), &hour, visitor.as_bytes()]);
-        Self::of_client(format!("v:{}", hex::encode(mac)), by)
+        Self::for_client(format!("v:{}", hex::encode(mac)), connection)
     }
 
     /// A random key that only this node knows.
-    fn fresh(node: &Node, by: &Connection) -> Self {
+    fn fresh(node: &DirectoryNode, connection: &ClientConnection) -> Self {
         let id = format!("n:{:032x}", node.clock.random_u128());
-        Self { is_own: true, ..Self::of_client(id, by) }
+        Self { is_generated: true, ..Self::for_client(id, connection) }
     }
 
-    fn of_client(id: String, by: &Connection) -> Self {
-        Self { id, is_own: false, from: by.from(), shown: Vec::new(), keeps_parents: false }
+    fn for_client(id: String, connection: &ClientConnection) -> Self {
+        Self {
+            id,
+            is_generated: false,
+            address: connection.address_text(),
+            lock_tokens: Vec::new(),
+            keeps_parents: false,
+        }
     }
 
     /// Builds the operation that each attempt proposes. A generated key's lifetime starts here, so call this once,
     /// after the body has arrived.
-    pub(crate) fn operation(&self, node: &Node, user: UserId, asked: &Asked) -> Operation {
+    pub(crate) fn operation(&self, node: &DirectoryNode, user: UserId, request: &FingerprintInput) -> Operation {
         // A write may first wait for a failed file server to be declared down.
-        let verdict_ms = u64::try_from(node.settings.dead_after.as_millis()).unwrap_or(u64::MAX);
-        let kept_ms = KEPT_MS.saturating_add(verdict_ms);
+        let detection_ms = u64::try_from(node.settings.dead_after.as_millis()).unwrap_or(u64::MAX);
+        let ttl_ms = GENERATED_KEY_TTL_MS.saturating_add(detection_ms);
         // Without an estimate of cluster time, the record is retained as long as for a client's key.
-        let now = if self.is_own { node.handle().estimated_time() } else { None };
+        let now = if self.is_generated { node.handle().estimated_time() } else { None };
         Operation {
             user,
             id: self.id.clone(),
-            fingerprint: fingerprint(&node.data_key(), asked),
-            from: self.from.clone(),
-            shown: self.shown.clone(),
-            until: now.map(|now| now.plus_ms(kept_ms)),
+            fingerprint: fingerprint(&node.data_key(), request),
+            from: self.address.clone(),
+            shown: self.lock_tokens.clone(),
+            until: now.map(|now| now.plus_ms(ttl_ms)),
             keeps_parents: self.keeps_parents && node.handle().schema() >= ringmaster_domain::Schema::SECOND,
         }
     }
 }
 
 /// A digest of a request, keyed because requests can contain passwords. It is stored, so its inputs must never change.
-pub(crate) fn fingerprint(secret: &ClusterSecret, asked: &Asked) -> Sha256 {
-    Sha256(secret.mac("request", &[&asked.bytes()]))
+pub(crate) fn fingerprint(secret: &ClusterSecret, request: &FingerprintInput) -> Sha256 {
+    Sha256(secret.mac("request", &[&request.bytes()]))
 }
 
 #[cfg(test)]
@@ -211,9 +234,9 @@ mod tests {
     #[test]
     fn a_fingerprint_never_changes() {
         let secret = ClusterSecret::parse(&"5".repeat(64)).expect("a valid secret");
-        let asked = Asked::change(command::Drain { server_id: ServerId(1) }.into());
+        let request = FingerprintInput::change(command::Drain { server_id: ServerId(1) }.into());
         assert_eq!(
-            fingerprint(&secret, &asked).to_string(),
+            fingerprint(&secret, &request).to_string(),
             "bd659d824c6350c3486c6e659ce042ec1721e8f371854a2a8312d8dc873f0a90"
         );
     }

@@ -2,24 +2,26 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::{Actor, Caller, Connection, Known, Proof, has_place};
+use super::{AuthenticatedUser, Caller, CallerCredential, ClientConnection, CommandActor, claim_user_slots};
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
-use ringmaster_domain::query::{self, Asked, ResolvedBucket};
-use ringmaster_domain::{NOT_BY_KEY, Permit, ReadStore, Rejection, RejectionKind, Schema, UserId, WallTime};
+use crate::node::SharedNode;
+use ringmaster_domain::query::{self, QueryResult, ResolvedBucket};
+use ringmaster_domain::{
+    ACCESS_KEY_NOT_ALLOWED, Permit, ReadStore, Rejection, RejectionKind, Schema, UserId, WallTime,
+};
 use ringmaster_protocol::problem::Code;
 
 /// A caller's permit, and the actor that results from it.
-pub(super) struct Permitted {
+pub(super) struct AdoptedPermit {
     pub(super) permit: Arc<Permit>,
-    pub(super) actor: OnceLock<Actor>,
+    pub(super) actor: OnceLock<CommandActor>,
 }
 
 impl Caller {
-    /// The sender of an unsigned S3 request. It reaches nothing without a permit. All anonymous requests together count as
-    /// one user against the node's limits on connections and on requests in flight.
-    pub fn anonymous(node: &App, by: Connection) -> Self {
-        Self { is_s3: true, ..Self::new(node.clone(), Proof::Anonymous, by) }
+    /// The sender of an unsigned S3 request. It reaches nothing without a permit. All anonymous requests together count
+    /// as one user against the node's limits on connections and on requests in flight.
+    pub fn anonymous(node: &SharedNode, connection: ClientConnection) -> Self {
+        Self { is_s3: true, ..Self::new(node.clone(), CallerCredential::Anonymous, connection) }
     }
 
     /// The same sender without a permit, for another object of the same request.
@@ -30,19 +32,19 @@ impl Caller {
 
     /// The client's address, if it is known.
     pub const fn address(&self) -> Option<std::net::IpAddr> {
-        self.by.address
+        self.connection.address
     }
 
     /// The bucket that a name means to the caller, and the caller's user unless it is anonymous. Unless `is_current` is
     /// set, a bucket that is found may reflect an older state. This grants no access.
     ///
     /// # Errors
-    /// When there is no such bucket. Anonymous clients are refused instead, unless the name has been published: most buckets
-    /// are private, and have no cluster-wide name by which they could be told from missing ones.
+    /// When there is no such bucket. Anonymous clients are refused instead, unless the name has been published: most
+    /// buckets are private, and have no cluster-wide name by which they could be told from missing ones.
     pub async fn find_bucket(&self, name: &str, is_current: bool) -> ApiResult<(ResolvedBucket, Option<UserId>)> {
         let name: Arc<str> = name.into();
-        let find = move |store: &dyn ReadStore, who: &Known| -> Asked<_> {
-            let user = who.scope().map_or(Some(who.user), |scope| scope.requester());
+        let find = move |store: &dyn ReadStore, principal: &AuthenticatedUser| -> QueryResult<_> {
+            let user = principal.scope().map_or(Some(principal.user), |scope| scope.requester());
             if let Some(bucket) = query::resolve_bucket(store, user, &name)? {
                 return Ok(Ok((bucket, user)));
             }
@@ -55,19 +57,20 @@ impl Caller {
         Ok(if is_current { self.read(find).await? } else { self.look(find).await?.1 }?)
     }
 
-    /// Checks a permit and returns it with `is_delegated` decided. An approval may reflect an older state, a refusal does not.
+    /// Checks a permit and returns it with `is_delegated` decided. An approval may reflect an older state, a refusal
+    /// does not.
     ///
     /// # Errors
     /// `Forbidden` if an action is not allowed; `NotFound` if the object is missing and the caller may know that.
     pub async fn authorize(&self, permit: Permit) -> ApiResult<Permit> {
         let (sender, permit, now) = (self.without_permit(), Arc::new(permit), WallTime(self.now().wall_ms));
-        let check = sender.look(move |store, who| match who.scope() {
+        let check = sender.look(move |store, principal| match principal.scope() {
             Some(own) => query::authorize(store, own, Permit::clone(&permit), now),
-            None => Ok(Err(Rejection { kind: RejectionKind::Forbidden, detail: NOT_BY_KEY.to_owned() })),
+            None => Ok(Err(Rejection { kind: RejectionKind::Forbidden, detail: ACCESS_KEY_NOT_ALLOWED.to_owned() })),
         });
         let (actor, permit) = check.await?;
         let permit = permit?;
-        has_place(&self.by, actor.user)?;
+        claim_user_slots(&self.connection, actor.user)?;
         Ok(permit)
     }
 
@@ -80,7 +83,7 @@ impl Caller {
         if self.node.handle().schema() < Schema::SECOND && !permit.is_delegated {
             return Ok(());
         }
-        let adopted = self.permitted.set(Permitted { permit, actor: OnceLock::new() });
+        let adopted = self.permitted.set(AdoptedPermit { permit, actor: OnceLock::new() });
         adopted.map_err(|_| ApiError::new(Code::Internal, "the request was authorised twice: report this as a bug"))
     }
 }

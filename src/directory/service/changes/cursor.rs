@@ -1,7 +1,8 @@
 //! The text of a feed position, sealed with the cluster's data key (AES-256-GCM).
 //!
-//! A forged position would reveal changes from before its holder had access, and a readable one the activity in hidden parts
-//! of the tree. Each cursor has its own key, because a busy cluster issues more cursors than one key has safe random nonces.
+//! A forged position would reveal changes from before its holder had access, and a readable one the activity in hidden
+//! parts of the tree. Each cursor has its own key, because a busy cluster issues more cursors than one key has safe
+//! random nonces.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -19,12 +20,12 @@ const PREFIX: char = 'c';
 
 /// A well-formed cursor that has not been verified.
 #[derive(Clone, Copy)]
-pub(super) struct Cursor {
+pub(super) struct SealedFeedCursor {
     salt: [u8; SALT_BYTES],
     sealed: [u8; SEALED_BYTES],
 }
 
-impl Cursor {
+impl SealedFeedCursor {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text.strip_prefix(PREFIX)?).ok()?;
         let (salt, sealed) = bytes.split_first_chunk()?;
@@ -33,7 +34,7 @@ impl Cursor {
 }
 
 /// Everything that a cursor is bound to.
-pub(super) struct Binding {
+pub(super) struct FeedCursorBinding {
     pub(super) data_key: ClusterSecret,
     /// The cluster's id, which a restore changes.
     pub(super) cluster: String,
@@ -41,7 +42,7 @@ pub(super) struct Binding {
     pub(super) key: Option<AccessKey>,
 }
 
-impl Binding {
+impl FeedCursorBinding {
     pub(super) fn seal(&self, position: FeedPosition, salt: [u8; SALT_BYTES]) -> String {
         let FeedPosition { generation, epoch, file_id, next } = position;
         let mut sealed = [generation.into(), epoch, file_id.0, next].map(u64::to_be_bytes).concat();
@@ -50,7 +51,7 @@ impl Binding {
         format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode([&salt[..], &sealed].concat()))
     }
 
-    pub(super) fn open(&self, mut cursor: Cursor) -> Option<FeedPosition> {
+    pub(super) fn open(&self, mut cursor: SealedFeedCursor) -> Option<FeedPosition> {
         let (cipher, nonce) = self.cipher(&cursor.salt);
         let plain = cipher.open_in_place(nonce, Aad::empty(), &mut cursor.sealed).ok()?;
         let numbers: [[u8; 8]; 4] = plain.as_chunks().0.try_into().ok()?;
@@ -73,15 +74,15 @@ mod tests {
     #[test]
     fn a_cursor_opens_only_under_its_binding() {
         let data_key = |byte| ClusterSecret::from_bytes([byte; 32]);
-        let own = || Binding { data_key: data_key(1), cluster: "one".to_owned(), user: UserId(1), key: None };
+        let own = || FeedCursorBinding { data_key: data_key(1), cluster: "one".to_owned(), user: UserId(1), key: None };
         let position = FeedPosition { generation: 1, epoch: 2, file_id: FileId(3), next: 4 };
-        let cursor = Cursor::parse(&own().seal(position, [7; SALT_BYTES])).expect("it is well-formed");
+        let cursor = SealedFeedCursor::parse(&own().seal(position, [7; SALT_BYTES])).expect("it is well-formed");
         assert_eq!(own().open(cursor), Some(position));
         for other in [
-            Binding { data_key: data_key(2), ..own() },
-            Binding { cluster: "restored".to_owned(), ..own() },
-            Binding { user: UserId(2), ..own() },
-            Binding { key: Some(AccessKey(0)), ..own() },
+            FeedCursorBinding { data_key: data_key(2), ..own() },
+            FeedCursorBinding { cluster: "restored".to_owned(), ..own() },
+            FeedCursorBinding { user: UserId(2), ..own() },
+            FeedCursorBinding { key: Some(AccessKey(0)), ..own() },
         ] {
             assert_eq!(other.open(cursor), None);
         }

@@ -16,7 +16,7 @@ impl Caller {
     /// # Errors
     /// When the caller does not own the bucket.
     pub async fn notification_rules(&self, bucket: FileRef) -> ApiResult<Vec<NotificationRule>> {
-        Ok(self.read(move |store, who| query::notification_rules(store, who.user, &bucket)).await??)
+        Ok(self.read(move |store, principal| query::notification_rules(store, principal.user, &bucket)).await??)
     }
 
     /// # Errors

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::query::{self, BucketName, BucketPage, BucketSettings, PublicAcl, ResolvedBucket};
+use ringmaster_domain::query::{self, BucketNameStat, BucketPage, BucketSettingsStat, PublicAcl, ResolvedBucket};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{BucketChange, LifecycleDay, ObjectLockSettings, PublicAccessBlock};
 use ringmaster_domain::terms::FileRef;
@@ -18,12 +18,12 @@ impl Caller {
     /// When the caller is not authenticated.
     pub async fn buckets(&self, prefix: String, after: Option<String>, limit: usize) -> ApiResult<BucketPage> {
         Ok(self
-            .read_many(move |store, who| query::buckets(store, who.user, &prefix, after.as_deref(), limit))
+            .read_many(move |store, principal| query::buckets(store, principal.user, &prefix, after.as_deref(), limit))
             .await??)
     }
 
-    /// Creates a bucket and applies `settings` in the same commit. With `keeps_nothing` it has no old versions and no trash,
-    /// until versioning is enabled.
+    /// Creates a bucket and applies `settings` in the same commit. With `keeps_nothing` it has no old versions and no
+    /// trash, until versioning is enabled.
     ///
     /// # Errors
     /// When the name already resolves for the caller, or a setting is refused.
@@ -40,7 +40,7 @@ impl Caller {
     /// # Errors
     /// When it is not a bucket, or not visible to the caller.
     pub async fn bucket(&self, bucket: FileRef) -> ApiResult<ResolvedBucket> {
-        Ok(self.read(move |store, who| query::bucket(store, who.user, &bucket)).await??)
+        Ok(self.read(move |store, principal| query::bucket(store, principal.user, &bucket)).await??)
     }
 
     /// The entries in `stats` that are public through their own ACL. Nothing is read unless one has a public ACL.
@@ -57,8 +57,8 @@ impl Caller {
 
     /// # Errors
     /// When the caller does not own the bucket.
-    pub async fn bucket_settings(&self, bucket: FileRef) -> ApiResult<BucketSettings> {
-        Ok(self.read(move |store, who| query::bucket_settings(store, who.user, &bucket)).await??)
+    pub async fn bucket_settings(&self, bucket: FileRef) -> ApiResult<BucketSettingsStat> {
+        Ok(self.read(move |store, principal| query::bucket_settings(store, principal.user, &bucket)).await??)
     }
 
     /// # Errors
@@ -96,7 +96,7 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller is not an admin.
-    pub async fn bucket_names(&self, after: Option<String>, limit: usize) -> ApiResult<Vec<BucketName>> {
+    pub async fn bucket_names(&self, after: Option<String>, limit: usize) -> ApiResult<Vec<BucketNameStat>> {
         self.read_many_as_admin(move |store| query::bucket_names(store, after.as_deref(), limit)).await
     }
 

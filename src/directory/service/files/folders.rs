@@ -1,10 +1,10 @@
 //! S3 folder objects: the empty object `name/` that stands for a directory.
 //!
-//! Their commands need schema 2. Until a cluster has it, a folder object is a plain directory: it has no metadata, and it
-//! cannot be deleted while it has entries.
+//! Their commands need schema 2. Until a cluster has it, a folder object is a plain directory: it has no metadata, and
+//! it cannot be deleted while it has entries.
 
 use super::objects::not_upgraded;
-use super::tree::Deletion;
+use super::tree::DeleteParams;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::response::Stat;
@@ -19,7 +19,7 @@ impl Caller {
     /// # Errors
     /// `NotFound` also for a file and for an implicit directory.
     pub async fn folder(&self, at: PathRef) -> ApiResult<(Stat, FolderMetadata)> {
-        Ok(self.read(move |store, who| query::folder(store, who.user, &FileRef::Path(at))).await??)
+        Ok(self.read(move |store, principal| query::folder(store, principal.user, &FileRef::Path(at))).await??)
     }
 
     /// Creates or replaces a folder object. `exists` requires that it exists already, or that it does not.
@@ -72,8 +72,14 @@ impl Caller {
                 .map(drop);
         }
         let file = FileRef::Id(self.folder(at).await?.0.file_id);
-        let deletion =
-            Deletion { file, recursive: false, permanently: false, precondition: None, lock: None, break_locks: false };
+        let deletion = DeleteParams {
+            file,
+            recursive: false,
+            permanently: false,
+            precondition: None,
+            lock: None,
+            break_locks: false,
+        };
         match self.delete(deletion).await {
             Err(error) if error.code == Code::NotEmpty => Ok(()),
             deleted => deleted,

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
 
-use super::one_blob::Announced;
+use super::one_blob::DeclaredBody;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::posix::{ChildRef, Inode, InodeKind, MAX_LINK_BYTES, Nanos, PosixChange};
+use ringmaster_domain::posix::{ChildRef, Inode, InodeKind, MAX_LINK_BYTES, PosixChange, UnixNanos};
 use ringmaster_domain::query::{self, InodePage};
 use ringmaster_domain::terms::{FileRef, LockProof};
 use ringmaster_domain::{FileId, Outcome, Schema, command};
@@ -46,14 +46,14 @@ impl Caller {
     /// When the entry does not exist or is not visible.
     pub async fn inode(&self, file: FileRef) -> ApiResult<Inode> {
         self.require_inodes().await?;
-        Ok(self.read(move |store, who| query::inode(store, who.user, &file)).await??)
+        Ok(self.read(move |store, principal| query::inode(store, principal.user, &file)).await??)
     }
 
     /// # Errors
     /// As for [`Self::inode`], and when the name is not valid.
     pub async fn lookup(&self, child: ChildRef) -> ApiResult<Inode> {
         self.require_inodes().await?;
-        Ok(self.read(move |store, who| query::lookup(store, who.user, &child)).await??)
+        Ok(self.read(move |store, principal| query::lookup(store, principal.user, &child)).await??)
     }
 
     /// The children of a directory whose names follow `after`.
@@ -62,7 +62,9 @@ impl Caller {
     /// As for [`Self::inode`], and for a file.
     pub async fn inodes(&self, directory: FileId, after: String, limit: usize) -> ApiResult<InodePage> {
         self.require_inodes().await?;
-        Ok(self.read_many(move |store, who| query::inodes(store, who.user, directory, &after, limit)).await??)
+        Ok(self
+            .read_many(move |store, principal| query::inodes(store, principal.user, directory, &after, limit))
+            .await??)
     }
 
     /// Creates an entry. Only a symbolic link involves file servers.
@@ -86,8 +88,8 @@ impl Caller {
                 Ok(command::MakeInode { user, at, kind, rdev, set, data, content_type, writer }.into())
             };
             let mut body = stream::iter(target.map(|target| Ok::<_, String>(Bytes::from(target))));
-            let announced = Announced { length: Some(length), digest: None };
-            changed(self.change_with_blob(announced, &mut body, Arc::new(|_, _| Ok(Ok(()))), &make).await?)
+            let declared = DeclaredBody { length: Some(length), digest: None };
+            changed(self.change_with_blob(declared, &mut body, Arc::new(|_, _| Ok(Ok(()))), &make).await?)
         })
     }
 
@@ -99,7 +101,7 @@ impl Caller {
 
     /// # Errors
     /// When the entry is of the other kind, is a directory with children, or may not be deleted.
-    pub async fn unlink(&self, at: ChildRef, directory: bool, time: Option<Nanos>) -> ApiResult<ChangedInode> {
+    pub async fn unlink(&self, at: ChildRef, directory: bool, time: Option<UnixNanos>) -> ApiResult<ChangedInode> {
         changed(self.change(|user| command::Unlink { user, at, directory, time }.into()).await?)
     }
 
@@ -110,7 +112,7 @@ impl Caller {
         from: ChildRef,
         to: ChildRef,
         no_replace: bool,
-        time: Option<Nanos>,
+        time: Option<UnixNanos>,
     ) -> ApiResult<ChangedInode> {
         changed(self.change(|user| command::Rename { user, from, to, no_replace, time }.into()).await?)
     }

@@ -9,7 +9,7 @@ impl Caller {
     /// # Errors
     /// When the entry does not exist or is not visible.
     pub async fn label(&self, file: FileRef) -> ApiResult<Option<String>> {
-        Ok(self.read(move |store, who| query::label(store, who.user, &file)).await??)
+        Ok(self.read(move |store, principal| query::label(store, principal.user, &file)).await??)
     }
 
     /// # Errors

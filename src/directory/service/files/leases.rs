@@ -6,19 +6,21 @@ use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::posix::Inode;
 use ringmaster_domain::rows::RangeLock;
-use ringmaster_domain::{FileId, Permission, Scope, command, query};
-use ringmaster_protocol::fs::Handle;
+use ringmaster_domain::{AccessScope, FileId, Permission, command, query};
+use ringmaster_protocol::fs::HandleResponse;
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
     /// Renews a lease, or opens one.
     ///
     /// # Errors
-    /// When the lease has ended, or the caller has too many. Also for a bound read-only key: it is a share link too, whose
-    /// visitors could otherwise block the owner's locks and use up the owner's leases.
-    pub async fn renew_lease(&self, lease: Option<u64>) -> ApiResult<Handle> {
-        let is_link = |scope: Scope| scope.bound_to.is_some() && scope.permission == Permission::Read;
-        if self.is_program() && self.look(move |_, who| Ok(Ok(who.scope().is_some_and(is_link)))).await?.1? {
+    /// When the lease has ended, or the caller has too many. Also for a bound read-only key: it is a share link too,
+    /// whose visitors could otherwise block the owner's locks and use up the owner's leases.
+    pub async fn renew_lease(&self, lease: Option<u64>) -> ApiResult<HandleResponse> {
+        let is_link = |scope: AccessScope| scope.bound_to.is_some() && scope.permission == Permission::Read;
+        if self.uses_access_key()
+            && self.look(move |_, principal| Ok(Ok(principal.scope().is_some_and(is_link)))).await?.1?
+        {
             let detail = "a share link or a bound read-only key cannot hold locks: use a login or another key";
             return Err(ApiError::new(Code::Forbidden, detail));
         }
@@ -46,7 +48,8 @@ impl Caller {
     /// When the file does not exist or is not visible.
     pub async fn conflicting_lock(&self, file: FileId, wanted: RangeLock) -> ApiResult<Option<RangeLock>> {
         self.require_inodes().await?;
-        let found = self.read(move |store, who| query::conflicting_lock(store, who.user, file, &wanted)).await??;
+        let found =
+            self.read(move |store, principal| query::conflicting_lock(store, principal.user, file, &wanted)).await??;
         Ok(found.map(|lock| RangeLock { lease: 0, holder: 0, ..lock }))
     }
 }

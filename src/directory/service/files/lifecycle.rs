@@ -19,18 +19,18 @@ impl Caller {
         cursor: Option<String>,
     ) -> ApiResult<LifecyclePreview> {
         let (rules, time) = (rules.map(Lifecycle::with_ids), self.node().lifecycle_time());
-        let preview = self.read_many(move |store, who| {
-            query::lifecycle_preview(store, who.user, &bucket, rules, cursor.as_deref(), time)
+        let preview = self.read_many(move |store, principal| {
+            query::lifecycle_preview(store, principal.user, &bucket, rules, cursor.as_deref(), time)
         });
         Ok(preview.await??)
     }
 
-    /// A bucket's rules as this node has applied them, for announcing the expiry of an object that the caller has already
-    /// read or written. No permission is checked.
+    /// A bucket's rules as this node has applied them, for announcing the expiry of an object that the caller has
+    /// already read or written. No permission is checked.
     ///
     /// # Errors
     /// When the node cannot read its state.
-    pub async fn lifecycle_here(&self, bucket: FileId) -> ApiResult<Option<Lifecycle>> {
+    pub async fn local_lifecycle(&self, bucket: FileId) -> ApiResult<Option<Lifecycle>> {
         Ok(self.node().handle().read_local(move |store| query::bucket_lifecycle(store, bucket)).await?)
     }
 
@@ -39,7 +39,7 @@ impl Caller {
     /// # Errors
     /// When the node cannot read its state.
     #[doc(hidden)]
-    pub async fn last_moved_here(&self, id: FileId) -> ApiResult<Option<WallTime>> {
+    pub async fn local_last_moved(&self, id: FileId) -> ApiResult<Option<WallTime>> {
         Ok(self.node().handle().read_local(move |store| query::last_moved_at(store, id)).await?)
     }
 }

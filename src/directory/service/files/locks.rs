@@ -9,17 +9,19 @@ use std::fmt;
 use bytes::Bytes;
 use futures_util::stream;
 
-use super::{Described, Length, Storing, Target};
+use super::{ContentMetadata, DeclaredLength, StoreRequest, StoreTarget};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::query::{self, HeldLock, Standing};
+use ringmaster_domain::query::{self, HeldLockStat, PathLockState};
 use ringmaster_domain::response::LockStat;
 use ringmaster_domain::terms::{FileRef, LockProof, NewLock, PathRef};
-use ringmaster_domain::{Asked, Command, Depth, Fence, LockSeed, Outcome, Schema, Sha256, UserId, WallTime, command};
+use ringmaster_domain::{
+    Command, Depth, Fence, FingerprintInput, LockSeed, Outcome, Schema, Sha256, UserId, WallTime, command,
+};
 use ringmaster_platform::hashing::sha256;
 
 /// The most locks of one user that are listed.
-const MOST_LOCKS: usize = 10_000;
+const MAX_LISTED_LOCKS: usize = 10_000;
 const DEFAULT_TTL_MS: u64 = 60_000;
 
 /// Proves ownership of a lock. Its text form is `fence.mac`.
@@ -64,14 +66,14 @@ fn mac(caller: &Caller, user: UserId, seed: LockSeed) -> [u8; 32] {
 
 /// A lock that was just acquired or renewed.
 #[derive(Clone, Copy, Debug)]
-pub struct Held {
+pub struct AcquiredLock {
     pub fence: Fence,
     pub expires_at: WallTime,
 }
 
 /// The parameters of a requested lock.
 #[derive(Clone, Debug)]
-pub struct Locking {
+pub struct LockParams {
     /// The lock's lifetime; one minute by default.
     pub ttl_ms: Option<u64>,
     /// Applies only to a directory.
@@ -82,7 +84,7 @@ pub struct Locking {
     pub shared: bool,
 }
 
-impl Locking {
+impl LockParams {
     fn check(&self, caller: &Caller) -> ApiResult<()> {
         if self.shared && caller.node().handle().schema() < Schema::SECOND {
             return Err(ApiError::invalid(
@@ -92,7 +94,7 @@ impl Locking {
         Ok(())
     }
 
-    fn by(self, caller: &Caller, user: UserId, seed: LockSeed) -> NewLock {
+    fn into_new_lock(self, caller: &Caller, user: UserId, seed: LockSeed) -> NewLock {
         NewLock {
             ttl_ms: self.ttl_ms.unwrap_or(DEFAULT_TTL_MS),
             mac_hash: hash_of(&mac(caller, user, seed)),
@@ -109,16 +111,16 @@ impl Caller {
     ///
     /// # Errors
     /// When the entry is already locked, or the caller may not change it.
-    pub async fn lock(&self, file: FileRef, locking: Locking) -> ApiResult<(LockToken, Held)> {
-        locking.check(self)?;
+    pub async fn lock(&self, file: FileRef, params: LockParams) -> ApiResult<(LockToken, AcquiredLock)> {
+        params.check(self)?;
         // The commit checks the session again.
         let (actor, _) = self.look(|_, _| Ok(Ok(()))).await?;
-        let (node, name, user) = (self.node(), self.name(), actor.user);
-        let seed = node.data_key().mac("lock seed", &[&user.0.to_be_bytes(), name.id.as_bytes()]);
+        let (node, key, user) = (self.node(), self.operation_key(), actor.user);
+        let seed = node.data_key().mac("lock seed", &[&user.0.to_be_bytes(), key.id.as_bytes()]);
         let seed = LockSeed(seed.first_chunk().copied().map_or(0, u128::from_be_bytes));
-        let command = Command::Lock(command::Lock { user, file, lock: locking.by(self, user, seed) });
-        let operation = Some(name.operation(node, user, &Asked::change(command.clone())));
-        let held = held(&node.propose(actor.proposal(operation, command)).await?)?;
+        let command = Command::Lock(command::Lock { user, file, lock: params.into_new_lock(self, user, seed) });
+        let operation = Some(key.operation(node, user, &FingerprintInput::change(command.clone())));
+        let held = acquired_lock(&node.propose(actor.proposal(operation, command)).await?)?;
         Ok((LockToken { fence: held.fence, mac: mac(self, user, seed) }, held))
     }
 
@@ -126,16 +128,19 @@ impl Caller {
     ///
     /// # Errors
     /// When the path exists, or the caller lacks permission.
-    pub async fn lock_new(&self, at: PathRef, locking: Locking) -> ApiResult<LockToken> {
-        locking.check(self)?;
+    pub async fn lock_new(&self, at: PathRef, params: LockParams) -> ApiResult<LockToken> {
+        params.check(self)?;
         let user = self.user().await?;
         let seed = LockSeed(self.node().clock.random_u128());
-        let target = Target::Locked(at, locking.by(self, user, seed));
-        let nothing = &mut stream::empty::<Result<Bytes, String>>();
-        let made =
-            self.store(Storing { target, length: Length::Known(0), digest: None }, Described::default(), nothing);
+        let target = StoreTarget::Locked(at, params.into_new_lock(self, user, seed));
+        let empty_body = &mut stream::empty::<Result<Bytes, String>>();
+        let created = self.store(
+            StoreRequest { target, length: DeclaredLength::Known(0), digest: None },
+            ContentMetadata::default(),
+            empty_body,
+        );
         let lock =
-            made.await?.lock.ok_or_else(|| ApiError::internal("a file that was created with a lock has no lock"))?;
+            created.await?.lock.ok_or_else(|| ApiError::internal("a file that was created with a lock has no lock"))?;
         Ok(LockToken { fence: lock.fence, mac: mac(self, user, seed) })
     }
 
@@ -143,8 +148,8 @@ impl Caller {
     ///
     /// # Errors
     /// When the path is not visible to the caller.
-    pub async fn standing(&self, at: PathRef) -> ApiResult<Standing> {
-        Ok(self.read(move |store, who| query::standing(store, who.user, &at)).await??)
+    pub async fn path_state(&self, at: PathRef) -> ApiResult<PathLockState> {
+        Ok(self.read(move |store, principal| query::lock_state(store, principal.user, &at)).await??)
     }
 
     /// The subset of `tokens` whose locks the caller still holds.
@@ -152,16 +157,16 @@ impl Caller {
     /// # Errors
     /// When there are too many tokens.
     pub async fn held_tokens(&self, tokens: Vec<LockProof>) -> ApiResult<Vec<LockProof>> {
-        Ok(self.read(move |store, who| query::held_tokens(store, who.user, &tokens)).await??)
+        Ok(self.read(move |store, principal| query::held_tokens(store, principal.user, &tokens)).await??)
     }
 
     /// Extends a lock to `ttl_ms` from now, by default one minute.
     ///
     /// # Errors
     /// When the lock has ended.
-    pub async fn renew(&self, lock: LockProof, ttl_ms: Option<u64>) -> ApiResult<Held> {
+    pub async fn renew(&self, lock: LockProof, ttl_ms: Option<u64>) -> ApiResult<AcquiredLock> {
         let ttl_ms = ttl_ms.unwrap_or(DEFAULT_TTL_MS);
-        held(&self.change(|user| command::Renew { user, lock, ttl_ms }.into()).await?)
+        acquired_lock(&self.change(|user| command::Renew { user, lock, ttl_ms }.into()).await?)
     }
 
     /// # Errors
@@ -182,25 +187,27 @@ impl Caller {
     ///
     /// # Errors
     /// When the credentials are invalid.
-    pub async fn locks(&self) -> ApiResult<Vec<HeldLock>> {
+    pub async fn locks(&self) -> ApiResult<Vec<HeldLockStat>> {
         let (mut held, mut cursor) = (Vec::new(), None::<String>);
         // Use one query per page, because resolving the paths takes many reads.
         loop {
             let from = cursor.take();
-            let page = self.read_many(move |store, who| query::locks(store, who.user, from.as_deref(), MOST_LOCKS));
+            let page = self.read_many(move |store, principal| {
+                query::locks(store, principal.user, from.as_deref(), MAX_LISTED_LOCKS)
+            });
             let page = page.await??;
             held.extend(page.locks);
             cursor = page.next;
-            if cursor.is_none() || held.len() >= MOST_LOCKS {
+            if cursor.is_none() || held.len() >= MAX_LISTED_LOCKS {
                 return Ok(held);
             }
         }
     }
 }
 
-fn held(outcome: &Outcome) -> ApiResult<Held> {
+fn acquired_lock(outcome: &Outcome) -> ApiResult<AcquiredLock> {
     match outcome {
-        Outcome::Locked { fence, expires_at, .. } => Ok(Held { fence: *fence, expires_at: *expires_at }),
+        Outcome::Locked { fence, expires_at, .. } => Ok(AcquiredLock { fence: *fence, expires_at: *expires_at }),
         other => Err(ApiError::unexpected(other)),
     }
 }
@@ -210,14 +217,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_that_are_bent() {
+    fn fuzz_rejects_malformed_tokens() {
         let token = LockToken { fence: Fence(7), mac: [9; 32] };
-        let right = LockToken::proof_of(&token.to_string());
-        assert_eq!(right, LockProof { fence: Fence(7), mac_hash: hash_of(&[9; 32]) });
+        let expected = LockToken::proof_of(&token.to_string());
+        assert_eq!(expected, LockProof { fence: Fence(7), mac_hash: hash_of(&[9; 32]) });
         ringmaster_testkit::fuzz::try_text(&[token.to_string()], |text| {
-            let is_right = LockToken::proof_of(text) == right;
+            let is_accepted = LockToken::proof_of(text) == expected;
             // Hex digits may be upper case.
-            assert!(!is_right || text.trim_start_matches(['+', '0']).eq_ignore_ascii_case(&token.to_string()));
+            assert!(!is_accepted || text.trim_start_matches(['+', '0']).eq_ignore_ascii_case(&token.to_string()));
         });
     }
 }

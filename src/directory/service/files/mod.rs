@@ -19,15 +19,15 @@
 //!   `admit` rejects before any byte is read.
 
 mod buckets;
-mod described;
 mod folders;
 mod inodes;
 #[cfg(feature = "next-schema")]
 mod labels;
 mod leases;
 mod lifecycle;
+mod listing;
 mod locks;
-mod look;
+mod metadata;
 mod mounts;
 mod names;
 mod objects;
@@ -48,18 +48,21 @@ mod tree;
 mod uploads;
 mod versions;
 
-pub use crate::transfer::store_file::ExtentAhead;
-pub use described::Described;
+pub use crate::transfer::store_file::OutOfOrderExtent;
 pub use inodes::{ChangedInode, NewInode};
-pub use locks::{Held, LockToken, Locking};
-pub use look::Paging;
-pub use names::{known_length, path_ref};
+pub use listing::PageParams;
+pub use locks::{AcquiredLock, LockParams, LockToken};
+pub use metadata::ContentMetadata;
+pub use names::{check_name_length, path_ref};
 pub use objects::{ChangedVersion, ObjectDeletion};
-pub use one_blob::Announced;
-pub use parts::NewPart;
-pub use patches::{Destination, NewEdit, NewPatch};
-pub use retention::Retention;
-pub use store::{Length, Storing};
-pub use target::Target;
-pub use tree::{Copy, Deletion, Move, Over};
-pub use uploads::{Begun, NewUpload, Received, Upload, awaits_commit, check_became, digest_so_far, resume_offset};
+pub use one_blob::DeclaredBody;
+pub use parts::PartRequest;
+pub use patches::{NewEdit, NewPatch, WritePosition};
+pub use retention::RetentionOverrides;
+pub use store::{DeclaredLength, StoreRequest};
+pub use target::StoreTarget;
+pub use tree::{CopyParams, DeleteParams, MoveParams, OverwriteMode};
+pub use uploads::{
+    NewUpload, ReceiveOutcome, ResumableUploadState, StartedUpload, awaits_commit, check_completed_target,
+    digest_so_far, resume_offset,
+};

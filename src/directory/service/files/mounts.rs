@@ -1,4 +1,5 @@
-//! Queries for clients that mount a tree as a drive: free space, the list of shares, and names in another Unicode normal form.
+//! Queries for clients that mount a tree as a drive: free space, the list of shares, and names in another Unicode
+//! normal form.
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 
@@ -20,8 +21,8 @@ fn other_normal_forms(name: &str) -> Vec<String> {
 }
 
 impl Caller {
-    /// The path with each component that does not exist replaced by its NFC or NFD form, if that exists. A path without other
-    /// forms, such as one in ASCII, costs no read.
+    /// The path with each component that does not exist replaced by its NFC or NFD form, if that exists. A path without
+    /// other forms, such as one in ASCII, costs no read.
     ///
     /// # Errors
     /// When the credentials are not valid.
@@ -29,18 +30,20 @@ impl Caller {
         if at.path.components().iter().all(|name| name.is_ascii() || other_normal_forms(name).is_empty()) {
             return Ok(at.path);
         }
-        self.read(move |store, who| query::stored_spelling(store, who.user, &at, other_normal_forms)).await
+        self.read(move |store, principal| query::stored_spelling(store, principal.user, &at, other_normal_forms)).await
     }
 
     /// Everything that others have shared with the caller, as far as the caller's access key reaches.
     ///
     /// # Errors
-    /// When there are more than 10,000 shares: a partial listing would look like deletions to a client that synchronizes.
+    /// When there are more than 10,000 shares: a partial listing would look like deletions to a client that
+    /// synchronizes.
     pub async fn reachable_shares(&self) -> ApiResult<Vec<Stat>> {
         let (mut shares, mut cursor) = (Vec::new(), None::<String>);
         loop {
             let from = cursor.take();
-            let page = self.read_many(move |store, who| query::reachable_shares(store, who.user, from.as_deref()));
+            let page =
+                self.read_many(move |store, principal| query::reachable_shares(store, principal.user, from.as_deref()));
             let page = page.await??;
             shares.extend(page.stats);
             if shares.len() > MAX_SHARES {
@@ -55,15 +58,15 @@ impl Caller {
         }
     }
 
-    /// An estimate of the bytes of files that the cluster can still store with all their copies. `None` while no file server
-    /// is up.
+    /// An estimate of the bytes of files that the cluster can still store with all their copies. `None` while no file
+    /// server is up.
     ///
     /// # Errors
     /// When the credentials are not valid.
     pub async fn cluster_free_bytes(&self) -> ApiResult<Option<u64>> {
         let ring = self.read(|store, _| query::ring(store)).await?;
         let up: Vec<&Server> = ring.servers.iter().filter(|server| server.state == ServerState::Up).collect();
-        let free = |server: &Server| match self.node().servers.last(server.server_id) {
+        let free = |server: &Server| match self.node().servers.last_heartbeat(server.server_id) {
             Some(heartbeat) => heartbeat.free,
             None => server.capacity.saturating_sub(server.bytes),
         };

@@ -1,13 +1,13 @@
 //! Files as S3 objects: addressed by path and version id.
 //!
-//! The commands on versions need schema 2. Until a cluster has it, no bucket has versioning, and the older commands serve the
-//! one version that each object has.
+//! The commands on versions need schema 2. Until a cluster has it, no bucket has versioning, and the older commands
+//! serve the one version that each object has.
 
-use super::tree::Deletion;
+use super::tree::DeleteParams;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::attributes::{Origin, Tags};
-use ringmaster_domain::query::{self, ObjectVersion, ObjectVersionPage, Wanted};
+use ringmaster_domain::attributes::{ImportOrigin, Tags};
+use ringmaster_domain::query::{self, ObjectListQuery, ObjectVersion, ObjectVersionPage};
 use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{FileRef, PathRef, Precondition, VersionChange};
 use ringmaster_domain::{Command, Outcome, Schema, command};
@@ -23,7 +23,7 @@ pub struct ObjectDeletion {
     pub precondition: Option<Precondition>,
     pub bypass_governance: bool,
     /// Makes the delete marker an imported one.
-    pub origin: Option<Origin>,
+    pub origin: Option<ImportOrigin>,
 }
 
 /// The version that a request created, changed or deleted.
@@ -51,7 +51,7 @@ impl Caller {
     /// # Errors
     /// `NotFound` if there is no such file or version, and `Forbidden` if the caller may not read old versions.
     pub async fn object_version(&self, at: PathRef, id: Option<VersionId>) -> ApiResult<ObjectVersion> {
-        Ok(self.read(move |store, who| query::object_version(store, who.user, &at, id)).await??)
+        Ok(self.read(move |store, principal| query::object_version(store, principal.user, &at, id)).await??)
     }
 
     /// A page of the versions and delete markers in a bucket.
@@ -61,13 +61,15 @@ impl Caller {
     pub async fn object_versions(
         &self,
         bucket: PathRef,
-        wanted: Wanted,
+        filter: ObjectListQuery,
         after: Option<VersionId>,
     ) -> ApiResult<ObjectVersionPage> {
-        Ok(self.read_many(move |store, who| query::object_versions(store, who.user, &bucket, &wanted, after)).await??)
+        Ok(self
+            .read_many(move |store, principal| query::object_versions(store, principal.user, &bucket, &filter, after))
+            .await??)
     }
 
-    /// Checks that versions can have an [`Origin`].
+    /// Checks that versions can have an [`ImportOrigin`].
     ///
     /// # Errors
     /// Until the cluster has schema 3.
@@ -105,8 +107,15 @@ impl Caller {
         let delete = async {
             self.object_version(at.clone(), version).await?;
             let (file, lock) = (FileRef::Path(at), None);
-            self.delete(Deletion { file, recursive: false, permanently: false, precondition, lock, break_locks: false })
-                .await
+            self.delete(DeleteParams {
+                file,
+                recursive: false,
+                permanently: false,
+                precondition,
+                lock,
+                break_locks: false,
+            })
+            .await
         };
         match delete.await {
             Err(error) if !matches!(error.code, Code::NotFound | Code::NotEmpty) => Err(error),

@@ -14,13 +14,13 @@ use futures_util::future::{BoxFuture, Either, select};
 use futures_util::{FutureExt, StreamExt};
 
 use crate::error::{ApiError, ApiResult};
-use crate::hooks::{Bug, RarePath};
-use crate::service::caller::{Caller, Known};
-use crate::service::shedding::Class;
-use crate::transfer::download::{Download, DownloadError};
-use crate::transfer::read_file::{Places, ReadFile};
-use ringmaster_client::request_id::carried;
-use ringmaster_consensus::Seen;
+use crate::hooks::{DirectoryBug, DirectoryRarePath};
+use crate::service::caller::{AuthenticatedUser, Caller};
+use crate::service::shedding::RequestClass;
+use crate::transfer::download::{DownloadError, DownloadStream};
+use crate::transfer::read_file::{ContentReader, ExtentLocations};
+use ringmaster_client::request_id::with_current_id;
+use ringmaster_consensus::ObservedIndex;
 use ringmaster_domain::query;
 use ringmaster_domain::response::{ContentStat, Stat};
 use ringmaster_domain::rows::VersionId;
@@ -29,11 +29,11 @@ use ringmaster_domain::{ClusterTime, ContentId, ReadStore, UserId, Version};
 use ringmaster_protocol::problem::Code;
 
 /// The most lookups of a file whose data cannot be opened.
-const ATTEMPTS: u32 = 2;
+const MAX_LOOKUPS: u32 = 2;
 
 /// The file version that a read requests.
 #[derive(Clone)]
-enum Source {
+enum ReadTarget {
     Current(FileRef),
     Numbered(FileRef, Version),
     /// By S3 version id, which also finds the versions behind a delete marker.
@@ -41,10 +41,10 @@ enum Source {
 }
 
 /// A file that may be read, and where its first extent is.
-struct Found {
+struct LocatedFile {
     stat: Stat,
     content: ContentStat,
-    places: Places,
+    locations: ExtentLocations,
     user: UserId,
     /// The user whose download limit applies. For a request that a policy allows, `user` is the owner.
     sender: UserId,
@@ -52,14 +52,14 @@ struct Found {
     seen_at: ClusterTime,
 }
 
-type Opened = Result<Download, DownloadError>;
+type OpenResult = Result<DownloadStream, DownloadError>;
 
 /// A file found in the local state, whose data is being opened while a linearizable read confirms it.
-struct Early<'a> {
-    found: Arc<Found>,
-    seen: Seen,
+struct SpeculativeRead<'a> {
+    found: Arc<LocatedFile>,
+    seen: ObservedIndex,
     range: Range<u64>,
-    opening: BoxFuture<'a, ApiResult<Opened>>,
+    opening: BoxFuture<'a, ApiResult<OpenResult>>,
 }
 
 impl Caller {
@@ -74,10 +74,10 @@ impl Caller {
         file: FileRef,
         version: Option<Version>,
         choose: impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
-    ) -> ApiResult<(T, Option<Download>)> {
+    ) -> ApiResult<(T, Option<DownloadStream>)> {
         let source = match version {
-            Some(version) => Source::Numbered(file, version),
-            None => Source::Current(file),
+            Some(version) => ReadTarget::Numbered(file, version),
+            None => ReadTarget::Current(file),
         };
         self.open_source(source, choose).await
     }
@@ -91,10 +91,10 @@ impl Caller {
         at: PathRef,
         version: Option<VersionId>,
         choose: impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
-    ) -> ApiResult<(T, Option<Download>)> {
+    ) -> ApiResult<(T, Option<DownloadStream>)> {
         let source = match version {
-            Some(id) => Source::Object(at, id),
-            None => Source::Current(FileRef::Path(at)),
+            Some(id) => ReadTarget::Object(at, id),
+            None => ReadTarget::Current(FileRef::Path(at)),
         };
         self.open_source(source, choose).await
     }
@@ -107,33 +107,39 @@ impl Caller {
         &self,
         draft: u64,
         choose: impl Fn(&ContentStat) -> (T, Range<u64>),
-    ) -> ApiResult<(T, Option<Download>)> {
-        let find = move |store: &dyn ReadStore, who: &Known| match query::draft(store, who.user, draft)? {
-            Ok(content) => Ok(Ok((Places::first(store, &content)?, content, who.user, query::cluster_time(store)?))),
+    ) -> ApiResult<(T, Option<DownloadStream>)> {
+        let find = move |store: &dyn ReadStore, principal: &AuthenticatedUser| match query::draft(
+            store,
+            principal.user,
+            draft,
+        )? {
+            Ok(content) => {
+                Ok(Ok((ExtentLocations::first(store, &content)?, content, principal.user, query::cluster_time(store)?)))
+            }
             Err(rejection) => Ok(Err(rejection)),
         };
-        let (places, content, user, seen_at) = self.read(find).await??;
+        let (locations, content, user, seen_at) = self.read(find).await??;
         let (head, range) = choose(&content);
         if range.is_empty() {
             return Ok((head, None));
         }
         let node = self.node();
-        let guards = (node.shedding.begin_for(Class::Downloads, user)?, node.reads.begin(seen_at));
-        let reading = ReadFile { user, content_id: content.content_id, extents: content.extents };
-        let bytes = reading.open(node, &places, range).await.map_err(unavailable)?;
-        Ok((head, Some(carried(bytes.inspect(move |_| _ = &guards)).boxed())))
+        let guards = (node.shedding.begin_for(RequestClass::Downloads, user)?, node.reads.begin(seen_at));
+        let reader = ContentReader { user, content_id: content.content_id, extents: content.extents };
+        let bytes = reader.open(node, &locations, range).await.map_err(unavailable)?;
+        Ok((head, Some(with_current_id(bytes.inspect(move |_| _ = &guards)).boxed())))
     }
 
     async fn open_source<T>(
         &self,
-        source: Source,
+        source: ReadTarget,
         choose: impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
-    ) -> ApiResult<(T, Option<Download>)> {
+    ) -> ApiResult<(T, Option<DownloadStream>)> {
         let mut failed = None;
-        let mut early = self.open_early(source.clone(), &choose);
-        for _ in 0..ATTEMPTS {
-            let (found, opened) = match early.take() {
-                Some(early) => self.confirm(early, source.clone()).await?,
+        let mut speculative = self.open_speculatively(source.clone(), &choose);
+        for _ in 0..MAX_LOOKUPS {
+            let (found, opened) = match speculative.take() {
+                Some(speculative) => self.confirm(speculative, source.clone()).await?,
                 None => (self.find(source.clone()).await?, None),
             };
             let (head, range) = choose(&found.stat, &found.content)?;
@@ -148,11 +154,11 @@ impl Caller {
                 Ok(bytes) => {
                     // Register the read at the confirmed state, so that it does not delay erasing older garbage.
                     let running = self.node().reads.begin(found.seen_at);
-                    return Ok((head, Some(carried(bytes.inspect(move |_| _ = &running)).boxed())));
+                    return Ok((head, Some(with_current_id(bytes.inspect(move |_| _ = &running)).boxed())));
                 }
                 Err(error) => failed = Some(error),
             }
-            if found.content.extents == 1 && found.places.is_lost_for_now() {
+            if found.content.extents == 1 && found.locations.all_servers_down() {
                 // The index lists no usable copy, so another lookup would not help.
                 break;
             }
@@ -160,96 +166,104 @@ impl Caller {
         Err(unavailable(failed.unwrap_or(DownloadError::NoReplica)))
     }
 
-    async fn find(&self, source: Source) -> ApiResult<Arc<Found>> {
-        file_of(self.read(move |store, who| find(store, who, &source)).await??)
+    async fn find(&self, source: ReadTarget) -> ApiResult<Arc<LocatedFile>> {
+        file_of(self.read(move |store, principal| find(store, principal, &source)).await??)
     }
 
-    async fn open_found(&self, found: &Found, range: Range<u64>) -> ApiResult<Opened> {
+    async fn open_found(&self, found: &LocatedFile, range: Range<u64>) -> ApiResult<OpenResult> {
         let node = self.node();
-        let in_hand = node.shedding.begin_for(Class::Downloads, found.sender)?;
-        let Found { content, places, user, .. } = found;
-        let reading = ReadFile { user: *user, content_id: content.content_id, extents: content.extents };
-        let opened = reading.open(node, places, range).await;
-        Ok(opened.map(|bytes| bytes.inspect(move |_| _ = &in_hand).boxed()))
+        let slot = node.shedding.begin_for(RequestClass::Downloads, found.sender)?;
+        let LocatedFile { content, locations, user, .. } = found;
+        let reader = ContentReader { user: *user, content_id: content.content_id, extents: content.extents };
+        let opened = reader.open(node, locations, range).await;
+        Ok(opened.map(|bytes| bytes.inspect(move |_| _ = &slot).boxed()))
     }
 
     /// `None` if the file cannot be found immediately in the local state.
-    fn open_early<T>(
+    fn open_speculatively<T>(
         &self,
-        source: Source,
+        source: ReadTarget,
         choose: &impl Fn(&Stat, &ContentStat) -> ApiResult<(T, Range<u64>)>,
-    ) -> Option<Early<'_>> {
-        let (found, seen) = self.glance(move |store, who| find(store, who, &source))?;
+    ) -> Option<SpeculativeRead<'_>> {
+        let (found, seen) = self.glance(move |store, principal| find(store, principal, &source))?;
         let found = Arc::new(found?);
         let (_, range) = choose(&found.stat, &found.content).ok()?;
-        let (opens, wanted) = (Arc::clone(&found), range.clone());
+        let (file, wanted) = (Arc::clone(&found), range.clone());
         // An empty range (a HEAD or an unmodified file) needs no copy and no download slot.
         let opening = match range.is_empty() {
             true => pending().boxed(),
-            false => async move { self.open_found(&opens, wanted).await }.boxed(),
+            false => async move { self.open_found(&file, wanted).await }.boxed(),
         };
-        Some(Early { found, seen, range, opening })
+        Some(SpeculativeRead { found, seen, range, opening })
     }
 
     /// Returns the current file, and the speculative download if it is of the same data.
-    async fn confirm(&self, early: Early<'_>, source: Source) -> ApiResult<(Arc<Found>, Option<(Range<u64>, Opened)>)> {
-        let opened = Arc::clone(&early.found);
-        let now = pin!(self.read_since(early.seen, move |store, who| find(store, who, &source)));
-        let (now, opening) = match select(now, early.opening).await {
-            Either::Left((now, opening)) => (now?, opening),
-            Either::Right((bytes, now)) => (now.await?, ready(bytes).boxed()),
+    async fn confirm(
+        &self,
+        speculative: SpeculativeRead<'_>,
+        source: ReadTarget,
+    ) -> ApiResult<(Arc<LocatedFile>, Option<(Range<u64>, OpenResult)>)> {
+        let opened = Arc::clone(&speculative.found);
+        let current = pin!(self.read_since(speculative.seen, move |store, principal| find(store, principal, &source)));
+        let (current, opening) = match select(current, speculative.opening).await {
+            Either::Left((current, opening)) => (current?, opening),
+            Either::Right((bytes, current)) => (current.await?, ready(bytes).boxed()),
         };
-        let found = match now {
-            Some(now) => file_of(now?)?,
-            None => early.found,
+        let found = match current {
+            Some(current) => file_of(current?)?,
+            None => speculative.found,
         };
-        if early.range.is_empty() {
+        if speculative.range.is_empty() {
             return Ok((found, None));
         }
         if !has_same_bytes(&found.content, &opened.content) && !is_mistaken_for(&found, &opened) {
-            RarePath::EarlyReadDiscarded.reached();
+            DirectoryRarePath::EarlyReadDiscarded.reached();
             return Ok((found, None));
         }
-        Ok((found, Some((early.range, opening.await?))))
+        Ok((found, Some((speculative.range, opening.await?))))
     }
 }
 
-/// The bytes of a blob never change, and its id is never reused. The content id alone is not enough: a cluster at schema 1
-/// derives it from the idempotency key, so it can come back with other bytes.
+/// The bytes of a blob never change, and its id is never reused. The content id alone is not enough: a cluster at
+/// schema 1 derives it from the idempotency key, so it can come back with other bytes.
 fn has_same_bytes(one: &ContentStat, other: &ContentStat) -> bool {
     (one.content_id, one.blob_id) == (other.content_id, other.blob_id)
 }
 
-/// With [`Bug::EarlyReadByContentId`]: whether these are resumable uploads of a file and of its successor at that path, which
-/// would have the same content id if a client derived its idempotency key from the path.
-fn is_mistaken_for(one: &Found, other: &Found) -> bool {
-    let is_upload = |found: &Found| found.content.content_id != ContentId::of(found.content.blob_id);
-    Bug::EarlyReadByContentId.is_injected()
+/// With [`DirectoryBug::EarlyReadByContentId`]: whether these are resumable uploads of a file and of its successor at
+/// that path, which would have the same content id if a client derived its idempotency key from the path.
+fn is_mistaken_for(one: &LocatedFile, other: &LocatedFile) -> bool {
+    let is_upload = |found: &LocatedFile| found.content.content_id != ContentId::of(found.content.blob_id);
+    DirectoryBug::EarlyReadByContentId.is_injected()
         && [one, other].into_iter().all(is_upload)
         && one.stat.path == other.stat.path
         && one.stat.file_id != other.stat.file_id
 }
 
-fn file_of(found: Option<Found>) -> ApiResult<Arc<Found>> {
+fn file_of(found: Option<LocatedFile>) -> ApiResult<Arc<LocatedFile>> {
     found.map(Arc::new).ok_or_else(|| ApiError::invalid("this is a directory, not a file: list its contents instead"))
 }
 
 /// `None` for a directory or a delete marker.
-fn find(store: &dyn ReadStore, who: &Known, source: &Source) -> query::Asked<Option<Found>> {
-    let user = who.user;
+fn find(
+    store: &dyn ReadStore,
+    principal: &AuthenticatedUser,
+    source: &ReadTarget,
+) -> query::QueryResult<Option<LocatedFile>> {
+    let user = principal.user;
     let stat = match source {
-        Source::Current(file) => query::stat(store, user, file)?,
-        Source::Numbered(file, version) => query::stat_version(store, user, file, *version)?,
-        Source::Object(at, id) => query::object_version(store, user, at, Some(*id))?.map(|found| found.stat),
+        ReadTarget::Current(file) => query::stat(store, user, file)?,
+        ReadTarget::Numbered(file, version) => query::stat_version(store, user, file, *version)?,
+        ReadTarget::Object(at, id) => query::object_version(store, user, at, Some(*id))?.map(|found| found.stat),
     };
     let stat = match stat {
         Ok(stat) => stat,
         Err(rejection) => return Ok(Err(rejection)),
     };
     let Some(content) = stat.content.clone() else { return Ok(Ok(None)) };
-    let places = Places::first(store, &content)?;
+    let locations = ExtentLocations::first(store, &content)?;
     let seen_at = query::cluster_time(store)?;
-    Ok(Ok(Some(Found { stat, content, places, user, sender: who.sender(), seen_at })))
+    Ok(Ok(Some(LocatedFile { stat, content, locations, user, sender: principal.sender(), seen_at })))
 }
 
 fn unavailable(error: DownloadError) -> ApiError {

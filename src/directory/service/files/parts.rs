@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
 
-use super::described::Described;
-use super::look::Paging;
-use super::target::Target;
-use super::uploads::{IDLE_MS, begun};
+use super::listing::PageParams;
+use super::metadata::ContentMetadata;
+use super::target::StoreTarget;
+use super::uploads::{IDLE_TIMEOUT_MS, started_upload};
 use crate::error::{ApiError, ApiResult};
-use crate::service::caller::{Caller, KeySpace};
-use crate::transfer::store_file::{self, Last, StoredPart, complete_parts, put_part};
+use crate::service::caller::{Caller, IdempotencyNamespace};
+use crate::transfer::store_file::{self, CommitFields, StoredPart, complete_parts, put_part};
 use crate::transfer::upload::UploadBody;
-use ringmaster_domain::attributes::Attributes;
-use ringmaster_domain::query::{self, PartPage, PartsStat, PieceStat};
+use ringmaster_domain::attributes::VersionAttributes;
+use ringmaster_domain::query::{self, MultipartUploadStat, PartPage, PieceStat};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{Part, PartDigest, VersionId};
 use ringmaster_domain::terms::{FileRef, PathRef};
@@ -21,7 +21,7 @@ use ringmaster_domain::{ContentId, Sha256, command};
 
 /// The identity of a part, and its declared length and digest.
 #[derive(Clone, Copy, Debug)]
-pub struct NewPart {
+pub struct PartRequest {
     pub upload_id: ContentId,
     /// 1 to 10,000.
     pub number: u32,
@@ -35,18 +35,23 @@ impl Caller {
     ///
     /// # Errors
     /// When the target cannot be written now.
-    pub async fn begin_parts(&self, target: &Target, described: impl Into<Described> + Send) -> ApiResult<PartsStat> {
-        let described = described.into();
+    pub async fn begin_parts(
+        &self,
+        target: &StoreTarget,
+        metadata: impl Into<ContentMetadata> + Send,
+    ) -> ApiResult<MultipartUploadStat> {
+        let metadata = metadata.into();
         let command = command::BeginParts {
             user: self.user().await?,
             upload_id: self.new_upload_id("upload in parts").await?,
-            attributes: described.attributes(),
-            content_type: described.media_type,
-            idle_ms: IDLE_MS,
-            purpose: target.purpose(self.shown_locks()),
+            attributes: metadata.attributes(),
+            content_type: metadata.media_type,
+            idle_ms: IDLE_TIMEOUT_MS,
+            purpose: target.purpose(self.lock_tokens()),
         };
-        let (upload_id, expires_at) = begun(self.change_in(KeySpace::UploadsInParts, command.clone().into()).await?)?;
-        let open = self.read(move |store, who| query::upload_in_parts(store, who.user, upload_id)).await?;
+        let (upload_id, expires_at) =
+            started_upload(self.change_in(IdempotencyNamespace::UploadsInParts, command.clone().into()).await?)?;
+        let open = self.read(move |store, principal| query::multipart_upload(store, principal.user, upload_id)).await?;
         // A retry after the end of the upload gets the response of the first attempt.
         let now = self.node().handle().cluster_time();
         Ok(open.unwrap_or_else(|_| command::BeginParts { upload_id, ..command }.started(now, expires_at)))
@@ -60,21 +65,23 @@ impl Caller {
     #[inline(never)]
     pub fn put_part<'a>(
         &'a self,
-        part: NewPart,
-        described: Described,
+        part: PartRequest,
+        metadata: ContentMetadata,
         body: UploadBody<'a>,
     ) -> BoxFuture<'a, ApiResult<StoredPart>> {
         Box::pin(async move {
-            let (node, NewPart { upload_id, number, length, digest }) = (self.node(), part);
-            let comes = length.unwrap_or(0);
-            let look = self.read(move |store, who| query::precheck_part(store, who.user, upload_id, number, comes));
-            let room = look.await??;
+            let (node, PartRequest { upload_id, number, length, digest }) = (self.node(), part);
+            let declared_bytes = length.unwrap_or(0);
+            let precheck = self.read(move |store, principal| {
+                query::precheck_part(store, principal.user, upload_id, number, declared_bytes)
+            });
+            let quota_left = precheck.await??;
             if let Some(nodes) = node.handle().full_nodes() {
                 return Err(ApiError::directory_full(&nodes));
             }
             let part =
-                store_file::NewPart { upload_id, number, length, digest, room, verify: described.verify.clone() };
-            put_part(node, self.actor().await?, part, || described.attributes(), body).await
+                store_file::PartSpec { upload_id, number, length, digest, quota_left, verify: metadata.verify.clone() };
+            put_part(node, self.actor().await?, part, || metadata.attributes(), body).await
         })
     }
 
@@ -82,16 +89,17 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller has no such upload.
-    pub async fn upload_in_parts(&self, id: ContentId) -> ApiResult<PartsStat> {
-        Ok(self.read(move |store, who| query::upload_in_parts(store, who.user, id)).await??)
+    pub async fn upload_in_parts(&self, id: ContentId) -> ApiResult<MultipartUploadStat> {
+        Ok(self.read(move |store, principal| query::multipart_upload(store, principal.user, id)).await??)
     }
 
     /// An upload, and its parts in the order of their numbers.
     ///
     /// # Errors
     /// When the caller has no such upload.
-    pub async fn parts(&self, id: ContentId, Paging { cursor, limit }: Paging) -> ApiResult<PartPage> {
-        let parts = self.read_many(move |store, who| query::parts(store, who.user, id, cursor.as_deref(), limit));
+    pub async fn parts(&self, id: ContentId, PageParams { cursor, limit }: PageParams) -> ApiResult<PartPage> {
+        let parts =
+            self.read_many(move |store, principal| query::parts(store, principal.user, id, cursor.as_deref(), limit));
         Ok(parts.await??)
     }
 
@@ -100,14 +108,16 @@ impl Caller {
     /// # Errors
     /// When the caller has no such upload.
     pub async fn parts_after(&self, id: ContentId, after: u32, limit: usize) -> ApiResult<PartPage> {
-        Ok(self.read_many(move |store, who| query::parts_after(store, who.user, id, after, limit)).await??)
+        Ok(self
+            .read_many(move |store, principal| query::parts_after(store, principal.user, id, after, limit))
+            .await??)
     }
 
     /// The upload, and all parts that have not yet been added to its content as pieces.
     ///
     /// # Errors
     /// When there is no such upload.
-    pub async fn all_parts(&self, id: ContentId) -> ApiResult<(PartsStat, BTreeMap<u32, Part>)> {
+    pub async fn all_parts(&self, id: ContentId) -> ApiResult<(MultipartUploadStat, BTreeMap<u32, Part>)> {
         let (mut parts, mut after) = (BTreeMap::new(), 0);
         loop {
             let page = self.parts_after(id, after, query::MAX_PAGE).await?;
@@ -131,9 +141,9 @@ impl Caller {
         after: u32,
         limit: usize,
     ) -> ApiResult<(ContentId, Vec<PieceStat>)> {
-        let pieces = self.read_many(move |store, who| match version {
-            Some(id) => query::pieces_of_version(store, who.user, &at, id, after, limit),
-            None => query::pieces(store, who.user, &FileRef::Path(at), after, limit),
+        let pieces = self.read_many(move |store, principal| match version {
+            Some(id) => query::pieces_of_version(store, principal.user, &at, id, after, limit),
+            None => query::pieces(store, principal.user, &FileRef::Path(at), after, limit),
         });
         Ok(pieces.await??)
     }
@@ -149,20 +159,23 @@ impl Caller {
         &self,
         upload_id: ContentId,
         list: Vec<(u32, PartDigest)>,
-        attributes: Option<Attributes>,
-        target: Option<Target>,
+        attributes: Option<VersionAttributes>,
+        target: Option<StoreTarget>,
     ) -> BoxFuture<'_, ApiResult<Stat>> {
         Box::pin(async move {
             let actor = self.actor().await?;
             let (attributes, purpose) =
-                (attributes.and_then(Attributes::kept), target.map(|target| target.purpose(self.shown_locks())));
-            let last = || {
-                // The commit takes effect once by itself. It needs an operation only for lock tokens, and to say that new
-                // parent folders stay.
-                let last = self.finishing(&self.fresh_name(), actor.user, upload_id, None);
-                Last { operation: last.operation.filter(|it| it.keeps_parents || !it.shown.is_empty()), ..last }
+                (attributes.and_then(VersionAttributes::kept), target.map(|target| target.purpose(self.lock_tokens())));
+            let commit_fields = || {
+                // The commit takes effect once by itself. It needs an operation only for lock tokens, and to say that
+                // new parent folders stay.
+                let commit_fields = self.finish_commit_fields(&self.fresh_operation_key(), actor.user, upload_id, None);
+                CommitFields {
+                    operation: commit_fields.operation.filter(|it| it.keeps_parents || !it.shown.is_empty()),
+                    ..commit_fields
+                }
             };
-            complete_parts(self.node(), actor.clone(), upload_id, list, attributes, purpose, &last).await
+            complete_parts(self.node(), actor.clone(), upload_id, list, attributes, purpose, &commit_fields).await
         })
     }
 }

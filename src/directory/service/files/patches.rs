@@ -5,16 +5,16 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 
 use super::inodes::changed;
-use super::one_blob::{Announced, body_too_large};
+use super::one_blob::{DeclaredBody, body_too_large};
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use crate::transfer::upload::UploadBody;
-use ringmaster_domain::posix::{ByteRange, Edit, Inode, MAX_PATCH_BYTES, MAX_PATCH_RANGES, PosixChange};
+use ringmaster_domain::posix::{ByteRange, ContentEdit, Inode, MAX_PATCH_BYTES, MAX_PATCH_RANGES, PosixChange};
 use ringmaster_domain::terms::{FileRef, LockProof, NewExtent, Precondition};
 use ringmaster_domain::{Outcome, ReadStore, Schema, Version, command, query};
-use ringmaster_protocol::fs::Handle;
+use ringmaster_protocol::fs::HandleResponse;
 
-/// An [`Edit`] whose body has not arrived yet.
+/// An [`ContentEdit`] whose body has not arrived yet.
 #[derive(Clone, Debug)]
 pub struct NewEdit {
     pub truncate: Option<u64>,
@@ -22,12 +22,12 @@ pub struct NewEdit {
     pub writes: Vec<ByteRange>,
     pub extend: u64,
     /// Where the rest of the body goes, after the parts that `writes` take.
-    pub rest: Option<Destination>,
-    pub body: Announced,
+    pub rest: Option<WritePosition>,
+    pub body: DeclaredBody,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub enum Destination {
+pub enum WritePosition {
     Offset(u64),
     /// The end of the file at the time of the commit.
     End,
@@ -53,25 +53,25 @@ impl NewEdit {
     }
 
     /// The edit for the declared length, or else for the shortest valid body.
-    fn expected(&self, max_size: u64) -> ApiResult<Edit> {
+    fn expected(&self, max_size: u64) -> ApiResult<ContentEdit> {
         self.sized(self.body.length.unwrap_or_else(|| self.written()), max_size)
     }
 
-    fn with_data(&self, data: Option<NewExtent>, max_size: u64) -> ApiResult<Edit> {
+    fn with_data(&self, data: Option<NewExtent>, max_size: u64) -> ApiResult<ContentEdit> {
         let edit = self.sized(data.as_ref().map_or(0, |data| data.size), max_size)?;
-        Ok(Edit { data, ..edit })
+        Ok(ContentEdit { data, ..edit })
     }
 
-    fn sized(&self, size: u64, max_size: u64) -> ApiResult<Edit> {
+    fn sized(&self, size: u64, max_size: u64) -> ApiResult<ContentEdit> {
         if size > MAX_PATCH_BYTES {
             return Err(body_too_large());
         }
         let (written, Self { truncate, holes, writes, extend, rest, .. }) = (self.written(), self.clone());
-        let mut edit = Edit { truncate, holes, writes, extend, max_size, ..Edit::default() };
+        let mut edit = ContentEdit { truncate, holes, writes, extend, max_size, ..ContentEdit::default() };
         match (size.checked_sub(written), rest) {
             (Some(0), _) => {}
-            (Some(length), Some(Destination::Offset(offset))) => edit.writes.push(ByteRange { offset, length }),
-            (Some(length), Some(Destination::End)) => edit.append = length,
+            (Some(length), Some(WritePosition::Offset(offset))) => edit.writes.push(ByteRange { offset, length }),
+            (Some(length), Some(WritePosition::End)) => edit.append = length,
             (None, _) | (_, None) => {
                 return Err(ApiError::invalid(format!(
                     "the body has {size} bytes, but the written ranges have {written}: send offset=…, append=true, or \
@@ -86,9 +86,9 @@ impl NewEdit {
     }
 }
 
-pub(super) fn handle(outcome: &Outcome) -> ApiResult<Handle> {
+pub(super) fn handle(outcome: &Outcome) -> ApiResult<HandleResponse> {
     match *outcome {
-        Outcome::Handle { id, size } => Ok(Handle { id, size }),
+        Outcome::Handle { id, size } => Ok(HandleResponse { id, size }),
         _ => Err(ApiError::unexpected(outcome)),
     }
 }
@@ -97,7 +97,8 @@ impl Caller {
     /// Makes the next version of a file, once all copies of `body` are durable.
     ///
     /// # Errors
-    /// As for [`Self::store`]; when the body does not match the ranges; when the origin, lease or draft is no longer valid.
+    /// As for [`Self::store`]; when the body does not match the ranges; when the origin, lease or draft is no longer
+    /// valid.
     #[inline(never)]
     pub fn patch<'a>(
         &'a self,
@@ -113,7 +114,7 @@ impl Caller {
                 patch.seen.clear();
             }
             // The size of a draft is not that of the file, so only the commit checks it.
-            let expected = if patch.draft.is_some() { Edit::default() } else { expected };
+            let expected = if patch.draft.is_some() { ContentEdit::default() } else { expected };
             let (file, lock) = (patch.file.clone(), patch.lock);
             let precheck =
                 move |store: &dyn ReadStore, user| query::precheck_patch(store, user, &file, lock.as_ref(), &expected);
@@ -136,7 +137,7 @@ impl Caller {
         file: FileRef,
         empty: bool,
         precondition: Option<Precondition>,
-    ) -> ApiResult<Handle> {
+    ) -> ApiResult<HandleResponse> {
         handle(&self.change(|user| command::OpenDraft { user, file, empty, precondition }.into()).await?)
     }
 
@@ -150,7 +151,7 @@ impl Caller {
         draft: u64,
         edit: &'a NewEdit,
         body: UploadBody<'a>,
-    ) -> BoxFuture<'a, ApiResult<Handle>> {
+    ) -> BoxFuture<'a, ApiResult<HandleResponse>> {
         Box::pin(async move {
             let max_size = self.node().settings.max_file_bytes;
             edit.expected(max_size)?;

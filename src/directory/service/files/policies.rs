@@ -13,16 +13,16 @@ use crate::service::caller::Caller;
 use ringmaster_domain::query::{self, Principal, PrincipalRef};
 use ringmaster_domain::rows::BucketPolicy;
 use ringmaster_domain::{Fault, UserId};
-use statements::Draft;
+use statements::UnresolvedPolicy;
 
 impl Caller {
-    /// Compiles the JSON text of a policy for the bucket of this name. Principals are stored by id, so an account that later
-    /// takes the name of a removed one inherits nothing.
+    /// Compiles the JSON text of a policy for the bucket of this name. Principals are stored by id, so an account that
+    /// later takes the name of a removed one inherits nothing.
     ///
     /// # Errors
     /// `InvalidRequest` if the policy is malformed, exceeds a limit, or names an unknown user or group.
     pub async fn compile_policy(&self, bucket: &str, text: String) -> ApiResult<BucketPolicy> {
-        let draft = Draft::parse(bucket, text).map_err(ApiError::invalid)?;
+        let draft = UnresolvedPolicy::parse(bucket, text).map_err(ApiError::invalid)?;
         let found = self.principals(draft.principals()).await?;
         draft.resolve(found).map_err(ApiError::invalid)
     }

@@ -13,7 +13,7 @@ impl Caller {
     /// # Errors
     /// When the entry does not exist or is not visible.
     pub async fn properties(&self, file: FileRef) -> ApiResult<PropertyList> {
-        Ok(self.read(move |store, who| query::properties(store, who.user, &file)).await??)
+        Ok(self.read(move |store, principal| query::properties(store, principal.user, &file)).await??)
     }
 
     /// The properties of several entries, in one read. Entries that are missing or not visible are left out.
@@ -21,8 +21,8 @@ impl Caller {
     /// # Errors
     /// When the credentials are invalid.
     pub async fn properties_of_all(&self, files: Vec<FileRef>) -> ApiResult<Vec<PropertyList>> {
-        let read = self.read_many(move |store, who| {
-            let lists = files.iter().map(|file| query::properties(store, who.user, file));
+        let read = self.read_many(move |store, principal| {
+            let lists = files.iter().map(|file| query::properties(store, principal.user, file));
             lists.filter_map(|list| list.map(Result::ok).transpose()).collect::<Result<Vec<_>, _>>()
         });
         read.await
@@ -43,6 +43,6 @@ impl Caller {
         let command = command::SetProperties { user, file, set, remove, precondition, lock };
         // Check the limits before an oversized command enters the log.
         command.check()?;
-        self.change_of(user, command.into()).await.map(drop)
+        self.change_as_user(user, command.into()).await.map(drop)
     }
 }

@@ -2,10 +2,10 @@
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 
-use super::look::Paging;
+use super::listing::PageParams;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::query::{self, Page};
+use ringmaster_domain::query::{self, StatPage};
 use ringmaster_domain::terms::FileRef;
 
 /// Four times the longest name, which leaves room for its decomposed form.
@@ -28,14 +28,19 @@ impl Caller {
     ///
     /// # Errors
     /// As for [`Self::list`], and when `text` is empty or longer than 1,024 bytes.
-    pub async fn search(&self, directory: FileRef, text: &str, Paging { cursor, limit }: Paging) -> ApiResult<Page> {
+    pub async fn search(
+        &self,
+        directory: FileRef,
+        text: &str,
+        PageParams { cursor, limit }: PageParams,
+    ) -> ApiResult<StatPage> {
         if text.is_empty() || text.len() > MAX_TEXT_BYTES {
             return Err(ApiError::invalid("the search text must be 1 to 1,024 bytes long"));
         }
         let wanted = fold(text);
-        let found = self.read_many(move |store, who| {
+        let found = self.read_many(move |store, principal| {
             let matches = |name: &str| fold(name).contains(&wanted);
-            query::search(store, who.user, &directory, &matches, cursor.as_deref(), limit)
+            query::search(store, principal.user, &directory, &matches, cursor.as_deref(), limit)
         });
         Ok(found.await??)
     }

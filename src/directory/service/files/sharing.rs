@@ -1,16 +1,16 @@
 //! Shares, which give other users access to a file or a directory tree.
 
-use super::look::Paging;
-use super::names::known_length;
+use super::listing::PageParams;
+use super::names::check_name_length;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::query::{self, Page, ShareStat, WaitingShare};
+use ringmaster_domain::query::{self, PendingShareStat, ShareStat, StatPage};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{FileId, Outcome, Permission, command};
 
 /// The result of sharing an entry.
 #[derive(Clone, Debug)]
-pub struct Granted {
+pub struct CreatedShare {
     pub file_id: FileId,
     /// The name of the receiving user or group.
     pub username: String,
@@ -24,34 +24,36 @@ impl Caller {
     /// # Errors
     /// When the caller does not own the entry.
     pub async fn shares(&self, file: FileRef) -> ApiResult<Vec<ShareStat>> {
-        Ok(self.read_many(move |store, who| query::shares(store, who.user, &file)).await??)
+        Ok(self.read_many(move |store, principal| query::shares(store, principal.user, &file)).await??)
     }
 
     /// A page of the entries that the caller has shared, by id, from `from` on.
     ///
     /// # Errors
     /// For an access key.
-    pub async fn given_shares(&self, from: FileId) -> ApiResult<query::GivenPage> {
-        Ok(self.read_many(move |store, who| query::given_shares(store, who.user, from)).await??)
+    pub async fn given_shares(&self, from: FileId) -> ApiResult<query::OutgoingSharePage> {
+        Ok(self.read_many(move |store, principal| query::outgoing_shares(store, principal.user, from)).await??)
     }
 
     /// The entries that others have shared with the caller.
     ///
     /// # Errors
     /// When the cursor is invalid.
-    pub async fn shared(&self, Paging { cursor, limit }: Paging) -> ApiResult<Page> {
-        Ok(self.read_many(move |store, who| query::shared(store, who.user, cursor.as_deref(), limit)).await??)
+    pub async fn shared(&self, PageParams { cursor, limit }: PageParams) -> ApiResult<StatPage> {
+        Ok(self
+            .read_many(move |store, principal| query::shared(store, principal.user, cursor.as_deref(), limit))
+            .await??)
     }
 
     /// Gives a user or group read or write access to a file or a directory tree.
     ///
     /// # Errors
     /// When the caller does not own the entry, or there is no such user or group.
-    pub async fn share(&self, file: FileRef, with: String, permission: Permission) -> ApiResult<Granted> {
-        known_length(&with)?;
-        match self.change(|user| command::Share { user, file, with, permission }.into()).await? {
+    pub async fn share(&self, file: FileRef, grantee: String, permission: Permission) -> ApiResult<CreatedShare> {
+        check_name_length(&grantee)?;
+        match self.change(|user| command::Share { user, file, with: grantee, permission }.into()).await? {
             Outcome::Granted { file_id, username, permission, group } => {
-                Ok(Granted { file_id, username, group, permission })
+                Ok(CreatedShare { file_id, username, group, permission })
             }
             other => Err(ApiError::unexpected(&other)),
         }
@@ -61,22 +63,22 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller does not own the entry, or there is no such share.
-    pub async fn unshare(&self, file: FileRef, with: String) -> ApiResult<()> {
-        known_length(&with)?;
-        self.change(|user| command::Unshare { user, file, with }.into()).await.map(drop)
+    pub async fn unshare(&self, file: FileRef, grantee: String) -> ApiResult<()> {
+        check_name_length(&grantee)?;
+        self.change(|user| command::Unshare { user, file, with: grantee }.into()).await.map(drop)
     }
 
     /// The shares that the caller has neither accepted nor declined yet.
     ///
     /// # Errors
     /// When the caller uses an access key.
-    pub async fn waiting_shares(&self) -> ApiResult<Vec<WaitingShare>> {
-        Ok(self.read_many(|store, who| query::waiting(store, who.user)).await??)
+    pub async fn waiting_shares(&self) -> ApiResult<Vec<PendingShareStat>> {
+        Ok(self.read_many(|store, principal| query::pending_shares(store, principal.user)).await??)
     }
 
     /// # Errors
     /// When the caller uses an access key, or no share of that entry is pending.
-    pub async fn answer_share(&self, file_id: FileId, accept: bool) -> ApiResult<()> {
+    pub async fn respond_to_share(&self, file_id: FileId, accept: bool) -> ApiResult<()> {
         self.change(|user| command::AnswerShare { user, file_id, accept }.into()).await.map(drop)
     }
 
@@ -85,7 +87,7 @@ impl Caller {
     /// # Errors
     /// When nothing was shared with the receiver there.
     pub async fn leave_share(&self, file: FileRef, group: Option<String>) -> ApiResult<()> {
-        group.as_deref().map_or(Ok(()), known_length)?;
+        group.as_deref().map_or(Ok(()), check_name_length)?;
         self.change(|user| command::LeaveShare { user, file, group }.into()).await.map(drop)
     }
 }

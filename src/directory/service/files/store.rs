@@ -13,56 +13,58 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::BoxFuture;
 
-use super::described::Described;
-use super::target::Target;
+use super::metadata::ContentMetadata;
+use super::target::StoreTarget;
 use crate::error::{ApiError, ApiResult};
-use crate::service::caller::{Actor, Caller, Known, OperationName, entry, fingerprint};
-use crate::transfer::retry::{Summary, hash_only};
-use crate::transfer::store_file::{Incoming, Last, StoreFile, change_command, over_quota, too_large, upload_error};
+use crate::service::caller::{AuthenticatedUser, Caller, CommandActor, OperationKey, entry, fingerprint};
+use crate::transfer::retry::{BodySummary, hash_only};
+use crate::transfer::store_file::{
+    CommitFields, FileWriteTask, IncomingFileSpec, change_command, over_quota, too_large, upload_error,
+};
 use crate::transfer::upload::UploadBody;
 use ringmaster_domain::query;
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::rows::Done;
+use ringmaster_domain::rows::IdempotencyRecord;
 use ringmaster_domain::terms::{LockProof, NewContent, Receipt};
 use ringmaster_domain::{
-    Asked, BlobId, ClusterTime, Command, CopyId, Epoch, Fault, ReadStore, Rejection, RejectionKind, ServerId, Sha256,
-    UserId, min_extent_bytes,
+    BlobId, ClusterTime, Command, CopyId, Epoch, Fault, FingerprintInput, ReadStore, Rejection, RejectionKind,
+    ServerId, Sha256, UserId, min_extent_bytes,
 };
 use ringmaster_protocol::problem::Code;
 
 /// The most prechecks when the target keeps changing before a rejection can be recorded.
-const LOOKS: u32 = 4;
+const MAX_PRECHECKS: u32 = 4;
 
 /// The largest file whose copies can be rewritten several times within the lifetime of a node-generated idempotency
 /// key. A larger file's key is retained as long as a client's.
-const QUICKLY_COPIED: u64 = 64 * 1024 * 1024;
+const SHORT_TTL_MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// A receipt that `apply` never accepts. An otherwise valid command is rejected because of it, and that rejection is
 /// not final or recorded.
-pub(super) const NOWHERE: Receipt =
+pub(super) const INVALID_RECEIPT: Receipt =
     Receipt { server_id: ServerId(0), epoch: Epoch(0), copy_id: CopyId(0), received_at: ClusterTime(0) };
 
-const NO_BYTES: Summary = Summary { size: 0, sha256: Sha256([0; 32]) };
+const EMPTY_SUMMARY: BodySummary = BodySummary { size: 0, sha256: Sha256([0; 32]) };
 
 /// The target of a write, and the declared length and digest of its body.
 #[derive(Clone, Debug)]
-pub struct Storing {
-    pub target: Target,
-    pub length: Length,
+pub struct StoreRequest {
+    pub target: StoreTarget,
+    pub length: DeclaredLength,
     /// The expected SHA-256 of the body, if the client sent one.
     pub digest: Option<Sha256>,
 }
 
 /// The declared size of a body, used for early space checks and for placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Length {
+pub enum DeclaredLength {
     Known(u64),
     /// An upper bound, such as the length of the form that contains the file.
     AtMost(u64),
     Unknown,
 }
 
-impl Length {
+impl DeclaredLength {
     const fn known(self) -> Option<u64> {
         match self {
             Self::Known(length) => Some(length),
@@ -79,22 +81,22 @@ impl Length {
 }
 
 /// A write that has passed its precheck. Its body has not been read yet.
-pub struct Admitted<'a> {
+pub struct AdmittedWrite<'a> {
     caller: &'a Caller,
-    storing: Storing,
-    actor: Actor,
-    name: OperationName,
-    seen: Seen,
+    request: StoreRequest,
+    actor: CommandActor,
+    key: OperationKey,
+    attempt: WriteAttempt,
 }
 
 /// Whether a write is new or a retry.
-enum Seen {
+enum WriteAttempt {
     New {
         /// The bytes left in the quota of the tree's owner.
-        room: u64,
+        quota_left: u64,
     },
     /// The operation already has an outcome, so the body is only compared.
-    Before(Box<Done>),
+    Retry(Box<IdempotencyRecord>),
 }
 
 impl Caller {
@@ -107,11 +109,11 @@ impl Caller {
     #[inline(never)]
     pub fn store<'a>(
         &'a self,
-        storing: Storing,
-        described: Described,
+        request: StoreRequest,
+        metadata: ContentMetadata,
         body: UploadBody<'a>,
     ) -> BoxFuture<'a, ApiResult<Stat>> {
-        Box::pin(async move { self.admit(storing).await?.take(described, body).await })
+        Box::pin(async move { self.admit(request).await?.receive(metadata, body).await })
     }
 
     /// The precheck of [`Self::store`], for an API that learns the media type from the body.
@@ -119,60 +121,70 @@ impl Caller {
     /// # Errors
     /// When the write would be rejected.
     #[inline(never)]
-    pub fn admit(&self, storing: Storing) -> BoxFuture<'_, ApiResult<Admitted<'_>>> {
-        Box::pin(self.precheck_store(storing))
+    pub fn admit(&self, request: StoreRequest) -> BoxFuture<'_, ApiResult<AdmittedWrite<'_>>> {
+        Box::pin(self.precheck_store(request))
     }
 
-    async fn precheck_store(&self, storing: Storing) -> ApiResult<Admitted<'_>> {
+    async fn precheck_store(&self, request: StoreRequest) -> ApiResult<AdmittedWrite<'_>> {
         let node = self.node();
-        let length = storing.length.known().unwrap_or(0);
+        let length = request.length.known().unwrap_or(0);
         if length > node.settings.max_file_bytes {
             return Err(too_large(node.settings.max_file_bytes));
         }
-        let (name, named) = (self.name(), self.change_name().is_some());
-        for _ in 0..LOOKS {
-            let (id, target, shown) = (name.id.clone(), storing.target.clone(), self.shown_locks().to_vec());
-            let look = move |store: &dyn ReadStore, who: &Known| -> Result<Result<Seen, Rejection>, Fault> {
-                if named && let Some(done) = query::operation(store, who.user, &id)? {
-                    return Ok(Ok(Seen::Before(Box::new(done))));
+        let (key, has_client_key) = (self.operation_key(), self.idempotency_key().is_some());
+        for _ in 0..MAX_PRECHECKS {
+            let (id, target, lock_tokens) = (key.id.clone(), request.target.clone(), self.lock_tokens().to_vec());
+            let precheck = move |store: &dyn ReadStore,
+                                 principal: &AuthenticatedUser|
+                  -> Result<Result<WriteAttempt, Rejection>, Fault> {
+                if has_client_key && let Some(record) = query::operation(store, principal.user, &id)? {
+                    return Ok(Ok(WriteAttempt::Retry(Box::new(record))));
                 }
-                Ok(target.room(store, who.user, &shown, length)?.map(|room| Seen::New { room }))
+                Ok(target
+                    .precheck(store, principal.user, &lock_tokens, length)?
+                    .map(|quota_left| WriteAttempt::New { quota_left }))
             };
-            let most = storing.length.at_most();
-            let is_for_certain = named && most.is_none_or(|most| most > min_extent_bytes());
-            let looked = if is_for_certain { None } else { Some(self.look(look.clone()).await?) };
+            let max_length = request.length.at_most();
+            let needs_linearizable =
+                has_client_key && max_length.is_none_or(|max_length| max_length > min_extent_bytes());
+            let hint = if needs_linearizable { None } else { Some(self.look(precheck.clone()).await?) };
             // A lagging node may underestimate the remaining quota, and would cut the body off too early.
-            let most = most.unwrap_or(node.settings.max_file_bytes);
-            let is_short = |seen: &Result<Seen, _>| matches!(seen, Ok(Seen::New { room }) if *room < most);
-            let (actor, seen) = match looked.filter(|(_, seen)| !is_short(seen)) {
-                Some(looked) => looked,
-                None => self.read(move |store, who| Ok((who.actor().for_commit(), look(store, who)?))).await?,
+            let max_length = max_length.unwrap_or(node.settings.max_file_bytes);
+            let is_short = |attempt: &Result<WriteAttempt, _>| matches!(attempt, Ok(WriteAttempt::New { quota_left }) if *quota_left < max_length);
+            let (actor, attempt) = match hint.filter(|(_, attempt)| !is_short(attempt)) {
+                Some(hint) => hint,
+                None => {
+                    self.read(move |store, principal| Ok((principal.actor().for_commit(), precheck(store, principal)?)))
+                        .await?
+                }
             };
-            match seen {
+            match attempt {
                 // Full directory disks would reject the commit, so reject a new write now. A retry still gets its
                 // outcome.
-                Ok(seen) => match node.handle().full_nodes() {
-                    Some(nodes) if matches!(seen, Seen::New { .. }) => return Err(ApiError::directory_full(&nodes)),
-                    _ => return Ok(Admitted { caller: self, storing, actor, name, seen }),
+                Ok(attempt) => match node.handle().full_nodes() {
+                    Some(nodes) if matches!(attempt, WriteAttempt::New { .. }) => {
+                        return Err(ApiError::directory_full(&nodes));
+                    }
+                    _ => return Ok(AdmittedWrite { caller: self, request, actor, key, attempt }),
                 },
-                Err(rejection) if named && rejection.kind.is_final() => {
-                    if let Some(rejection) = self.refuse_for_good(&storing.target, &actor, &name).await? {
+                Err(rejection) if has_client_key && rejection.kind.is_final() => {
+                    if let Some(rejection) = self.record_rejection(&request.target, &actor, &key).await? {
                         return Err(rejection.into());
                     }
                 }
                 Err(rejection) => return Err(rejection.into()),
             }
         }
-        Err(kept_changing())
+        Err(concurrent_change_error())
     }
 
     /// Records the rejection under the idempotency key, so that no other attempt takes effect later. `None` if the
     /// write is no longer rejected, or another attempt has finished.
-    async fn refuse_for_good(
+    async fn record_rejection(
         &self,
-        target: &Target,
-        actor: &Actor,
-        name: &OperationName,
+        target: &StoreTarget,
+        actor: &CommandActor,
+        key: &OperationKey,
     ) -> ApiResult<Option<Rejection>> {
         let (node, user) = (self.node(), actor.user);
         let content = NewContent {
@@ -180,10 +192,10 @@ impl Caller {
             size: 0,
             sha256: Sha256([0; 32]),
             content_type: String::new(),
-            receipts: vec![NOWHERE],
+            receipts: vec![INVALID_RECEIPT],
             attributes: None,
         };
-        let operation = Some(name.operation(node, user, &target.refusal(user)));
+        let operation = Some(key.operation(node, user, &target.rejected_fingerprint_input(user)));
         let proposal = actor.proposal(operation, change_command(target.purpose(&[]), user, None, content));
         Ok(match node.handle().propose(proposal).await? {
             Err(rejection) if rejection.kind == RejectionKind::IdempotencyKeyReused => None,
@@ -193,7 +205,7 @@ impl Caller {
     }
 }
 
-pub(super) fn kept_changing() -> ApiError {
+pub(super) fn concurrent_change_error() -> ApiError {
     ApiError::new(Code::NoFileServer, "the file kept changing during the request, and nothing was stored: try again")
 }
 
@@ -202,110 +214,124 @@ const fn is_about_target(error: &ApiError) -> bool {
     matches!(error.code, Code::NotFound | Code::Forbidden | Code::AlreadyExists | Code::VersionConflict | Code::Locked)
 }
 
-impl Target {
+impl StoreTarget {
     /// The remaining quota in bytes, or the reason why the write would be rejected now.
-    fn room(&self, store: &dyn ReadStore, user: UserId, shown: &[LockProof], length: u64) -> query::Asked<u64> {
+    fn precheck(
+        &self,
+        store: &dyn ReadStore,
+        user: UserId,
+        lock_tokens: &[LockProof],
+        length: u64,
+    ) -> query::QueryResult<u64> {
         match self {
-            Self::New(at) | Self::Locked(at, _) => query::precheck_write(store, user, at, None, shown, length),
-            Self::Replacing(at, replace) => query::precheck_write(store, user, at, Some(replace), shown, length),
+            Self::New(at) | Self::Locked(at, _) => query::precheck_write(store, user, at, None, lock_tokens, length),
+            Self::Replacing(at, replace) => query::precheck_write(store, user, at, Some(replace), lock_tokens, length),
             Self::Version { file, precondition, lock } => {
-                query::precheck_update(store, user, file, precondition.as_ref(), lock.as_ref(), shown, length)
+                query::precheck_update(store, user, file, precondition.as_ref(), lock.as_ref(), lock_tokens, length)
             }
         }
     }
 
     /// The command for a body, without its copies.
-    fn command(&self, user: UserId, whole: &Summary, described: &Described) -> Command {
+    fn command(&self, user: UserId, summary: &BodySummary, metadata: &ContentMetadata) -> Command {
         let content = NewContent {
             blob_id: BlobId(0),
-            size: whole.size,
-            sha256: whole.sha256,
-            content_type: described.media_type.clone(),
+            size: summary.size,
+            sha256: summary.sha256,
+            content_type: metadata.media_type.clone(),
             receipts: Vec::new(),
-            attributes: described.attributes(),
+            attributes: metadata.attributes(),
         };
         change_command(self.purpose(&[]), user, None, content)
     }
 
     /// The request to fingerprint, once the body's size and digest are known.
-    fn asked(&self, user: UserId, whole: &Summary, described: &Described) -> Asked {
-        Asked::change(self.command(user, whole, described))
+    fn fingerprint_input(&self, user: UserId, summary: &BodySummary, metadata: &ContentMetadata) -> FingerprintInput {
+        FingerprintInput::change(self.command(user, summary, metadata))
     }
 
     /// The request to fingerprint if it is rejected before its body arrives.
-    fn refusal(&self, user: UserId) -> Asked {
-        Asked::refused(self.command(user, &NO_BYTES, &Described::default()))
+    fn rejected_fingerprint_input(&self, user: UserId) -> FingerprintInput {
+        FingerprintInput::refused(self.command(user, &EMPTY_SUMMARY, &ContentMetadata::default()))
     }
 }
 
-impl<'a> Admitted<'a> {
+impl<'a> AdmittedWrite<'a> {
     /// Receives the body and commits it as the file's content.
     ///
     /// # Errors
     /// As for [`Caller::store`].
     #[inline(never)]
-    pub fn take(self, described: Described, body: UploadBody<'a>) -> BoxFuture<'a, ApiResult<Stat>> {
-        Box::pin(self.store_body(described, body))
+    pub fn receive(self, metadata: ContentMetadata, body: UploadBody<'a>) -> BoxFuture<'a, ApiResult<Stat>> {
+        Box::pin(self.store_body(metadata, body))
     }
 
-    async fn store_body(self, described: Described, body: UploadBody<'_>) -> ApiResult<Stat> {
-        let Self { caller, storing: Storing { target, length, digest }, actor, name, seen } = self;
+    async fn store_body(self, metadata: ContentMetadata, body: UploadBody<'_>) -> ApiResult<Stat> {
+        let Self { caller, request: StoreRequest { target, length, digest }, actor, key, attempt } = self;
         let (node, user) = (caller.node(), actor.user);
         let max_bytes = node.settings.max_file_bytes;
-        let refusal = fingerprint(&node.data_key(), &target.refusal(user));
-        let room = match seen {
-            Seen::New { room } => room,
-            Seen::Before(done) => {
-                let mut whole = NO_BYTES;
-                if done.fingerprint != refusal {
-                    whole = hash_only(body, max_bytes).await.map_err(|error| upload_error(error, max_bytes))?;
-                    if done.fingerprint != fingerprint(&node.data_key(), &target.asked(user, &whole, &described)) {
+        let rejected_fingerprint = fingerprint(&node.data_key(), &target.rejected_fingerprint_input(user));
+        let quota_left = match attempt {
+            WriteAttempt::New { quota_left } => quota_left,
+            WriteAttempt::Retry(record) => {
+                let mut summary = EMPTY_SUMMARY;
+                if record.fingerprint != rejected_fingerprint {
+                    summary = hash_only(body, max_bytes).await.map_err(|error| upload_error(error, max_bytes))?;
+                    if record.fingerprint
+                        != fingerprint(&node.data_key(), &target.fingerprint_input(user, &summary, &metadata))
+                    {
                         return Err(ApiError::new(
                             Code::IdempotencyKeyReused,
                             "this Idempotency-Key was used for another request: use a new key for each change",
                         ));
                     }
                 }
-                return caller.answer_again(user, *done, target.command(user, &whole, &described)).await;
+                return caller.replay_outcome(user, *record, target.command(user, &summary, &metadata)).await;
             }
         };
-        let incoming = Incoming {
+        let incoming = IncomingFileSpec {
             length: length.known(),
-            at_most: length.at_most(),
-            max_bytes: max_bytes.min(room),
-            content_type: described.media_type.clone(),
+            size_hint: length.at_most(),
+            max_bytes: max_bytes.min(quota_left),
+            content_type: metadata.media_type.clone(),
             digest,
-            verify: described.verify.clone(),
+            verify: metadata.verify.clone(),
         };
         let has_operation = AtomicBool::new(false);
-        let named = |size: u64, sha256: &Sha256| {
+        let commit_fields = |size: u64, sha256: &Sha256| {
             has_operation.store(true, Ordering::Relaxed);
-            let asked = target.asked(user, &Summary { size, sha256: *sha256 }, &described);
-            let mut operation = name.operation(node, user, &asked);
-            operation.until = operation.until.filter(|_| size <= QUICKLY_COPIED);
-            Last { operation: Some(operation), attributes: described.attributes() }
+            let fingerprint_input = target.fingerprint_input(user, &BodySummary { size, sha256: *sha256 }, &metadata);
+            let mut operation = key.operation(node, user, &fingerprint_input);
+            operation.until = operation.until.filter(|_| size <= SHORT_TTL_MAX_BYTES);
+            CommitFields { operation: Some(operation), attributes: metadata.attributes() }
         };
-        let purpose = target.purpose(caller.shown_locks());
-        let stored = StoreFile { node, actor: actor.clone(), purpose, content_id: None };
-        match stored.run(incoming, body, &named).await {
+        let purpose = target.purpose(caller.lock_tokens());
+        let stored = FileWriteTask { node, actor: actor.clone(), purpose, content_id: None };
+        match stored.run(incoming, body, &commit_fields).await {
             // Another attempt with the same key may have been rejected while the body arrived.
             Err(error) if error.code == Code::IdempotencyKeyReused => {
-                let id = name.id.clone();
-                let done = caller.read(move |store, _| query::operation(store, user, &id)).await?;
-                match done.filter(|done| done.fingerprint == refusal) {
-                    Some(done) => caller.answer_again(user, done, target.command(user, &NO_BYTES, &described)).await,
+                let id = key.id.clone();
+                let record = caller.read(move |store, _| query::operation(store, user, &id)).await?;
+                match record.filter(|record| record.fingerprint == rejected_fingerprint) {
+                    Some(record) => {
+                        caller.replay_outcome(user, record, target.command(user, &EMPTY_SUMMARY, &metadata)).await
+                    }
                     None => Err(error),
                 }
             }
-            // The entry that begins a write of several extents has no operation, so its refusal is not recorded under the key.
+            // The entry that begins a write of several extents has no operation, so its refusal is not recorded under
+            // the key.
             Err(error)
-                if caller.change_name().is_some()
+                if caller.idempotency_key().is_some()
                     && !has_operation.load(Ordering::Relaxed)
                     && is_about_target(&error) =>
             {
-                Err(caller.refuse_for_good(&target, &actor, &name).await?.map_or_else(kept_changing, ApiError::from))
+                Err(caller
+                    .record_rejection(&target, &actor, &key)
+                    .await?
+                    .map_or_else(concurrent_change_error, ApiError::from))
             }
-            Err(error) if error.code == Code::TooLarge && room < max_bytes => Err(over_quota(room)),
+            Err(error) if error.code == Code::TooLarge && quota_left < max_bytes => Err(over_quota(quota_left)),
             stored => entry(stored?),
         }
     }
@@ -313,9 +339,9 @@ impl<'a> Admitted<'a> {
 
 impl Caller {
     /// Rebuilds the response for a retry from its idempotency record.
-    async fn answer_again(&self, user: UserId, done: Done, command: Command) -> ApiResult<Stat> {
+    async fn replay_outcome(&self, user: UserId, record: IdempotencyRecord, command: Command) -> ApiResult<Stat> {
         // A local read suffices: this node has applied the record, and so everything before it.
-        let again = move |store: &dyn ReadStore| query::answer_again(store, user, &done, &command);
-        entry(self.node().handle().read_local(again).await??)
+        let replay = move |store: &dyn ReadStore| query::original_result(store, user, &record, &command);
+        entry(self.node().handle().read_local(replay).await??)
     }
 }

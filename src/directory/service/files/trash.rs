@@ -1,6 +1,6 @@
 //! Lists, restores and empties the trash.
 
-use super::look::Paging;
+use super::listing::PageParams;
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::query::{self, TrashPage};
@@ -8,7 +8,7 @@ use ringmaster_domain::response::Stat;
 use ringmaster_domain::{FileId, FilePath, Outcome, command};
 
 #[derive(Clone, Copy, Debug)]
-pub struct Emptied {
+pub struct EmptyTrashProgress {
     /// The trash entries removed; a directory counts once.
     pub removed: u64,
     /// Whether entries remain, so that the call must be repeated.
@@ -20,8 +20,9 @@ impl Caller {
     ///
     /// # Errors
     /// When the cursor is invalid.
-    pub async fn trash(&self, Paging { cursor, limit }: Paging) -> ApiResult<TrashPage> {
-        let trash = self.read_many(move |store, who| query::trash(store, who.user, cursor.as_deref(), limit));
+    pub async fn trash(&self, PageParams { cursor, limit }: PageParams) -> ApiResult<TrashPage> {
+        let trash =
+            self.read_many(move |store, principal| query::trash(store, principal.user, cursor.as_deref(), limit));
         Ok(trash.await??)
     }
 
@@ -37,9 +38,9 @@ impl Caller {
     ///
     /// # Errors
     /// When the entry is not in the trash.
-    pub async fn empty_trash(&self, file_id: Option<FileId>) -> ApiResult<Emptied> {
+    pub async fn empty_trash(&self, file_id: Option<FileId>) -> ApiResult<EmptyTrashProgress> {
         match self.change(|user| command::EmptyTrash { user, file_id }.into()).await? {
-            Outcome::Progress { rows, more } => Ok(Emptied { removed: u64::from(rows), more }),
+            Outcome::Progress { rows, more } => Ok(EmptyTrashProgress { removed: u64::from(rows), more }),
             other => Err(ApiError::unexpected(&other)),
         }
     }

@@ -2,38 +2,38 @@
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
-use ringmaster_domain::attributes::{Attributes, Description, Tags};
+use ringmaster_domain::attributes::{ReplacementMetadata, Tags, VersionAttributes};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::VersionId;
-use ringmaster_domain::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
-use ringmaster_domain::{Asked, Command, Outcome, Schema, command};
+use ringmaster_domain::terms::{FileRef, LockProof, PathRef, Precondition, ReplaceConditions};
+use ringmaster_domain::{Command, FingerprintInput, Outcome, Schema, command};
 use ringmaster_protocol::problem::Code;
 
 /// The parameters of a move or rename.
 #[derive(Clone, Debug)]
-pub struct Move {
+pub struct MoveParams {
     pub from: FileRef,
     pub to: PathRef,
     pub lock: Option<LockProof>,
     /// Lets the owner override other users' locks.
     pub break_locks: bool,
     pub precondition: Option<Precondition>,
-    pub over: Over,
+    pub overwrite: OverwriteMode,
 }
 
 /// The kind of entry that a move or copy may overwrite.
 #[derive(Clone, Debug)]
-pub enum Over {
+pub enum OverwriteMode {
     Nothing,
     /// A file. A copy becomes its next version; a move deletes it.
-    File(Replace),
+    File(ReplaceConditions),
     /// A file, or a directory, which is deleted recursively.
-    Anything(Replace),
+    Anything(ReplaceConditions),
 }
 
-impl Over {
+impl OverwriteMode {
     /// The `replace` and `replace_directory` fields of a command.
-    fn said(self) -> (Option<Replace>, bool) {
+    fn into_fields(self) -> (Option<ReplaceConditions>, bool) {
         match self {
             Self::Nothing => (None, false),
             Self::File(replace) => (Some(replace), false),
@@ -44,19 +44,19 @@ impl Over {
 
 /// The parameters of a copy, which shares the source's data.
 #[derive(Clone, Debug)]
-pub struct Copy {
+pub struct CopyParams {
     pub from: FileRef,
     pub to: PathRef,
     /// Metadata that replaces the source's.
-    pub described: Option<Description>,
+    pub description: Option<ReplacementMetadata>,
     pub tags: Option<Tags>,
     /// Applies to the source.
     pub precondition: Option<Precondition>,
-    pub over: Over,
+    pub overwrite: OverwriteMode,
 }
 
 #[derive(Clone, Debug)]
-pub struct Deletion {
+pub struct DeleteParams {
     pub file: FileRef,
     pub recursive: bool,
     /// Bypasses the trash.
@@ -92,22 +92,22 @@ impl Caller {
     ///
     /// # Errors
     /// When the destination exists, the entry is locked, or the caller lacks permission.
-    pub async fn rename(&self, moved: Move) -> ApiResult<Stat> {
-        self.relocate(moved, false).await
+    pub async fn rename(&self, params: MoveParams) -> ApiResult<Stat> {
+        self.relocate(params, false).await
     }
 
-    /// As [`Self::rename`], except that a file moved over a file becomes its next version, which is how editors save. A cluster
-    /// that is still at schema 1 deletes the destination instead.
+    /// As [`Self::rename`], except that a file moved over a file becomes its next version, which is how editors save. A
+    /// cluster that is still at schema 1 deletes the destination instead.
     ///
     /// # Errors
     /// As for [`Self::rename`].
-    pub async fn rename_as_version(&self, moved: Move) -> ApiResult<Stat> {
-        self.relocate(moved, self.node().handle().schema() >= Schema::SECOND).await
+    pub async fn rename_as_version(&self, params: MoveParams) -> ApiResult<Stat> {
+        self.relocate(params, self.node().handle().schema() >= Schema::SECOND).await
     }
 
-    async fn relocate(&self, moved: Move, as_version: bool) -> ApiResult<Stat> {
-        let Move { from, to, lock, break_locks, precondition, over } = moved;
-        let (replace, replace_directory) = over.said();
+    async fn relocate(&self, params: MoveParams, as_version: bool) -> ApiResult<Stat> {
+        let MoveParams { from, to, lock, break_locks, precondition, overwrite } = params;
+        let (replace, replace_directory) = overwrite.into_fields();
         let rename = |user| command::Move {
             user,
             from,
@@ -126,8 +126,8 @@ impl Caller {
     ///
     /// # Errors
     /// When the destination exists, or the caller lacks permission.
-    pub async fn copy(&self, copy: Copy) -> ApiResult<Stat> {
-        self.copy_version(copy, None, Attributes::default()).await
+    pub async fn copy(&self, copy: CopyParams) -> ApiResult<Stat> {
+        self.copy_version(copy, None, VersionAttributes::default()).await
     }
 
     /// As [`Self::copy`], from one version of the source. The copy gets the ACL and the object lock of `protection`.
@@ -136,21 +136,21 @@ impl Caller {
     /// As for [`Self::copy`], and when there is no such version.
     pub async fn copy_version(
         &self,
-        copy: Copy,
+        copy: CopyParams,
         mut version: Option<VersionId>,
-        protection: Attributes,
+        protection: VersionAttributes,
     ) -> ApiResult<Stat> {
         if version == Some(VersionId::Null) && !self.has_second_schema().await? {
             version = None;
         }
-        let Copy { from, to, described, tags, precondition, over } = copy;
-        let Attributes { acl, retain_until, legal_hold, .. } = protection;
-        let (replace, replace_directory) = over.said();
+        let CopyParams { from, to, description, tags, precondition, overwrite } = copy;
+        let VersionAttributes { acl, retain_until, legal_hold, .. } = protection;
+        let (replace, replace_directory) = overwrite.into_fields();
         let copy = |user| command::CopyFile {
             user,
             from,
             to,
-            described,
+            described: description,
             tags,
             precondition,
             replace,
@@ -163,22 +163,23 @@ impl Caller {
         self.change_entry(|user| copy(user).into()).await
     }
 
-    /// Deletes a file or a directory. In a versioned bucket a directory takes several commits, so a failure can leave it partly
-    /// deleted.
+    /// Deletes a file or a directory. In a versioned bucket a directory takes several commits, so a failure can leave
+    /// it partly deleted.
     ///
     /// # Errors
     /// When the precondition fails, the entry is locked or not empty, or the caller lacks permission.
-    pub async fn delete(&self, deletion: Deletion) -> ApiResult<()> {
-        let Deletion { file, recursive, permanently, precondition, lock, break_locks } = deletion;
+    pub async fn delete(&self, deletion: DeleteParams) -> ApiResult<()> {
+        let DeleteParams { file, recursive, permanently, precondition, lock, break_locks } = deletion;
         let delete = |user| command::Delete { user, file, recursive, precondition, lock, permanently, break_locks };
         let mut outcome = self.change(|user| delete.clone()(user).into()).await?;
-        let (mut name, node) = (self.name(), self.node());
+        let (mut name, node) = (self.operation_key(), self.node());
         while matches!(outcome, Outcome::Progress { more: true, .. }) {
             let user = self.user().await?;
             let command = Command::from(delete.clone()(user));
-            // Each step has its own operation, so that a client's retry replays the finished steps and runs only the others.
+            // Each step has its own operation, so that a client's retry replays the finished steps and runs only the
+            // others.
             name.id = format!("d:{}", hex::encode(node.data_key().mac("step of a deletion", &[name.id.as_bytes()])));
-            let operation = name.operation(node, user, &Asked::change(command.clone()));
+            let operation = name.operation(node, user, &FingerprintInput::change(command.clone()));
             outcome = match self.propose(operation, command).await {
                 // Another request has deleted the rest.
                 Err(error) if error.code == Code::NotFound => return Ok(()),

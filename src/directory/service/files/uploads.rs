@@ -1,47 +1,50 @@
 //! Resumable uploads, which arrive in consecutive requests. Data received before an interruption is kept, and any node
 //! can resume.
 //!
-//! An upload ends with its last byte, which makes a file of it. Its id is random. The idempotency record of its beginning maps
-//! the client's key to that id, and the record of its completion maps the id to the file. So a retry of any request finds out
-//! what happened, whatever has become of the file since, and has no second effect.
+//! An upload ends with its last byte, which makes a file of it. Its id is random. The idempotency record of its
+//! beginning maps the client's key to that id, and the record of its completion maps the id to the file. So a retry of
+//! any request finds out what happened, whatever has become of the file since, and has no second effect.
 //!
-//! Clients take an offset that equals the length for success. An upload that has all its bytes but is not a file therefore
-//! asks for its last byte again ([`resume_offset`]), and that byte retries the commit.
+//! Clients take an offset that equals the length for success. An upload that has all its bytes but is not a file
+//! therefore asks for its last byte again ([`resume_offset`]), and that byte retries the commit.
 
 use futures_util::future::BoxFuture;
 
-use super::described::Described;
-use super::look::Paging;
-use super::target::Target;
+use super::listing::PageParams;
+use super::metadata::ContentMetadata;
+use super::target::StoreTarget;
 use crate::error::{ApiError, ApiResult};
-use crate::hooks::Bug;
-use crate::service::caller::{Caller, KeySpace, OperationName, entry};
+use crate::hooks::DirectoryBug;
+use crate::service::caller::{Caller, IdempotencyNamespace, OperationKey, entry};
 use crate::transfer::digest::HashState;
 use crate::transfer::retry::hash_only;
 use crate::transfer::store_file::{
-    Begin, ExtentAhead, Last, Sending, finish_empty, receive, receive_ahead, too_large, upload_error,
+    BeginUploadParams, CommitFields, ExtentUpload, OutOfOrderExtent, finish_received, receive, receive_out_of_order,
+    too_large, upload_error,
 };
 use crate::transfer::upload::{UploadBody, UploadError};
-use ringmaster_domain::attributes::Attributes;
+use ringmaster_domain::attributes::VersionAttributes;
 use ringmaster_domain::query::{self, UploadPage, UploadStat};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::terms::{FileRef, Purpose};
-use ringmaster_domain::{Asked, Command, ContentId, Outcome, Rejection, Schema, Sha256, UserId, WallTime, command};
+use ringmaster_domain::terms::{FileRef, UploadPurpose};
+use ringmaster_domain::{
+    Command, ContentId, FingerprintInput, Outcome, Rejection, Schema, Sha256, UserId, WallTime, command,
+};
 use ringmaster_protocol::problem::Code;
 
 /// How long an idle upload is kept.
-pub(super) const IDLE_MS: u64 = 24 * 60 * 60 * 1000;
+pub(super) const IDLE_TIMEOUT_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The parameters of a new resumable upload.
 pub struct NewUpload {
-    pub target: Target,
-    pub described: Described,
+    pub target: StoreTarget,
+    pub metadata: ContentMetadata,
     /// The total size, if known.
     pub length: Option<u64>,
 }
 
 /// The response to the beginning of an upload.
-pub struct Begun {
+pub struct StartedUpload {
     pub upload_id: ContentId,
     /// The upload's initial expiry.
     pub expires_at: WallTime,
@@ -50,14 +53,14 @@ pub struct Begun {
 }
 
 /// Whether an upload is still open or has been completed.
-pub enum Upload {
+pub enum ResumableUploadState {
     Open(Box<UploadStat>),
     /// The resulting file, and its size at completion.
     File(Box<Stat>, u64),
 }
 
 /// The state of an upload after one request.
-pub struct Received {
+pub struct ReceiveOutcome {
     /// The next byte to be sent.
     pub offset: u64,
     /// The resulting file, if the upload is now complete.
@@ -70,48 +73,57 @@ impl Caller {
     /// # Errors
     /// When the target cannot be written now.
     #[inline(never)]
-    pub fn begin_upload(&self, new: NewUpload) -> BoxFuture<'_, ApiResult<Begun>> {
+    pub fn begin_upload(&self, new: NewUpload) -> BoxFuture<'_, ApiResult<StartedUpload>> {
         Box::pin(async move {
-            let NewUpload { target, described, length } = new;
+            let NewUpload { target, metadata, length } = new;
             self.check_length(length)?;
-            let mut attributes = described.attributes();
+            let mut attributes = metadata.attributes();
             if self.node().handle().schema() < Schema::SECOND {
-                // A retry may reach a node of the previous release, which stores no headers and would see another request.
-                attributes = attributes.and_then(|said| Attributes { headers: Vec::new(), ..*said }.kept());
+                // A retry may reach a node of the previous release, which stores no headers and would see another
+                // request.
+                attributes =
+                    attributes.and_then(|declared| VersionAttributes { headers: Vec::new(), ..*declared }.kept());
             }
-            let begin = Begin {
+            let begin = BeginUploadParams {
                 upload_id: self.new_upload_id("upload").await?,
                 attributes,
-                content_type: described.media_type,
+                content_type: metadata.media_type,
                 length,
-                idle_ms: IDLE_MS,
-                purpose: target.purpose(self.shown_locks()),
+                idle_ms: IDLE_TIMEOUT_MS,
+                purpose: target.purpose(self.lock_tokens()),
             };
             let command = begin.command(self.user().await?);
-            let (upload_id, expires_at) = begun(self.change_in(KeySpace::Uploads, command.clone().into()).await?)?;
-            if Bug::UploadRetryForgotten.is_injected() && self.is_unused(upload_id).await? {
+            let (upload_id, expires_at) =
+                started_upload(self.change_in(IdempotencyNamespace::Uploads, command.clone().into()).await?)?;
+            if DirectoryBug::UploadRetryForgotten.is_injected() && self.is_unused(upload_id).await? {
                 let again = command::BeginUpload { upload_id, ..command };
                 self.node().propose(self.actor().await?.proposal(None, again)).await?;
             }
-            let open = self.read(move |store, who| query::upload(store, who.user, upload_id)).await?.ok();
-            Ok(Begun { upload_id, expires_at, open })
+            let open = self.read(move |store, principal| query::upload(store, principal.user, upload_id)).await?.ok();
+            Ok(StartedUpload { upload_id, expires_at, open })
         })
     }
 
-    /// Handles the body of a repeated beginning whose upload has all its bytes or has ended. The body is only compared with
-    /// those bytes, and an upload that is still open is finished.
+    /// Handles the body of a repeated beginning whose upload has all its bytes or has ended. The body is only compared
+    /// with those bytes, and an upload that is still open is finished.
     ///
     /// # Errors
-    /// When the body differs from the upload's bytes or is only a part of them, when the upload was abandoned, and when it
-    /// cannot become its file.
+    /// When the body differs from the upload's bytes or is only a part of them, when the upload was abandoned, and when
+    /// it cannot become its file.
     #[inline(never)]
-    pub fn receive_again<'a>(&'a self, id: ContentId, body: UploadBody<'a>) -> BoxFuture<'a, ApiResult<Received>> {
+    pub fn receive_retry<'a>(
+        &'a self,
+        id: ContentId,
+        body: UploadBody<'a>,
+    ) -> BoxFuture<'a, ApiResult<ReceiveOutcome>> {
         Box::pin(async move {
-            let upload =
-                self.upload(id).await.map_err(|error| if error.code == Code::NotFound { ended() } else { error })?;
+            let upload = self
+                .upload(id)
+                .await
+                .map_err(|error| if error.code == Code::NotFound { upload_ended_error() } else { error })?;
             let (size, digest) = match &upload {
-                Upload::Open(found) => (found.size, digest_so_far(found)),
-                Upload::File(stat, size) => {
+                ResumableUploadState::Open(found) => (found.size, digest_so_far(found)),
+                ResumableUploadState::File(stat, size) => {
                     let own = stat.content.as_ref().filter(|content| content.content_id == id);
                     (*size, own.and_then(|content| content.sha256))
                 }
@@ -119,7 +131,7 @@ impl Caller {
             let max_bytes = self.node().settings.max_file_bytes;
             let sent = hash_only(body, max_bytes).await.map_err(|error| upload_error(error, max_bytes))?;
             if sent.size < size || digest.is_none() {
-                return Err(ended());
+                return Err(upload_ended_error());
             }
             if digest != Some(sent.sha256) {
                 let detail =
@@ -127,21 +139,21 @@ impl Caller {
                 return Err(ApiError::new(Code::IdempotencyKeyReused, detail));
             }
             let stat = match upload {
-                Upload::File(stat, _) => *stat,
-                Upload::Open(found) => self.finish_whole(&found).await?,
+                ResumableUploadState::File(stat, _) => *stat,
+                ResumableUploadState::Open(found) => self.commit_complete_upload(&found).await?,
             };
-            Ok(Received { offset: size, finished: Some(stat) })
+            Ok(ReceiveOutcome { offset: size, finished: Some(stat) })
         })
     }
 
     /// Commits a fully received upload to its original target.
-    async fn finish_whole(&self, found: &UploadStat) -> ApiResult<Stat> {
+    async fn commit_complete_upload(&self, found: &UploadStat) -> ApiResult<Stat> {
         let actor = self.actor().await?;
-        let last = self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
-        match finish_empty(self.node(), actor, found, last).await {
+        let commit_fields = self.finish_commit_fields(&self.fresh_operation_key(), actor.user, found.upload_id, None);
+        match finish_received(self.node(), actor, found, commit_fields).await {
             // The request that brought the last byte may have committed meanwhile.
             Err(error) if error.code == Code::NotFound => match self.upload(found.upload_id).await {
-                Ok(Upload::File(stat, _)) => Ok(*stat),
+                Ok(ResumableUploadState::File(stat, _)) => Ok(*stat),
                 _ => Err(error),
             },
             outcome => entry(outcome?),
@@ -149,35 +161,35 @@ impl Caller {
     }
 
     /// The operation under which an upload is finished. Its fingerprint leaves out what differs between two attempts.
-    pub(super) fn finishing(
+    pub(super) fn finish_commit_fields(
         &self,
-        name: &OperationName,
+        key: &OperationKey,
         user: UserId,
         upload_id: ContentId,
-        purpose: Option<Purpose>,
-    ) -> Last {
-        let asked =
+        purpose: Option<UploadPurpose>,
+    ) -> CommitFields {
+        let request =
             command::FinishUpload { user, upload_id, size: 0, sha256: None, losses: 0, purpose, attributes: None };
-        let operation = name.operation(self.node(), user, &Asked::change(Command::FinishUpload(asked)));
-        Last { operation: Some(operation), attributes: None }
+        let operation = key.operation(self.node(), user, &FingerprintInput::change(Command::FinishUpload(request)));
+        CommitFields { operation: Some(operation), attributes: None }
     }
 
     /// The state of an open or completed upload.
     ///
     /// # Errors
     /// When the caller has no such upload.
-    pub async fn upload(&self, id: ContentId) -> ApiResult<Upload> {
-        let look = self.read(move |store, who| {
-            let open = query::upload(store, who.user, id)?;
+    pub async fn upload(&self, id: ContentId) -> ApiResult<ResumableUploadState> {
+        let read = self.read(move |store, principal| {
+            let open = query::upload(store, principal.user, id)?;
             Ok(match open {
-                Ok(open) => Ok(Upload::Open(Box::new(open))),
-                Err(rejection) => match query::finished(store, who.user, id)? {
-                    Some((stat, size)) => Ok(Upload::File(Box::new(stat), size)),
+                Ok(open) => Ok(ResumableUploadState::Open(Box::new(open))),
+                Err(rejection) => match query::finished(store, principal.user, id)? {
+                    Some((stat, size)) => Ok(ResumableUploadState::File(Box::new(stat), size)),
                     None => Err(rejection),
                 },
             })
         });
-        Ok(look.await??)
+        Ok(read.await??)
     }
 
     /// An upload that is still open.
@@ -185,7 +197,7 @@ impl Caller {
     /// # Errors
     /// When the caller has no such upload.
     pub async fn open_upload(&self, id: ContentId) -> ApiResult<UploadStat> {
-        Ok(self.read(move |store, who| query::upload(store, who.user, id)).await??)
+        Ok(self.read(move |store, principal| query::upload(store, principal.user, id)).await??)
     }
 
     /// Appends the body at `offset`; `body_bytes` is its size, if known. The last byte commits the file. `length` is
@@ -198,10 +210,10 @@ impl Caller {
     pub fn receive<'a>(
         &'a self,
         found: &'a UploadStat,
-        (offset, comes): (u64, u64),
+        (offset, body_bytes): (u64, u64),
         length: Option<u64>,
         body: UploadBody<'a>,
-    ) -> BoxFuture<'a, ApiResult<Received>> {
+    ) -> BoxFuture<'a, ApiResult<ReceiveOutcome>> {
         Box::pin(async move {
             let node = self.node();
             if offset != found.offset() && offset != resume_offset(found) {
@@ -212,7 +224,7 @@ impl Caller {
             }
             let length = found.upload.length.or(length);
             self.check_length(length)?;
-            if length.is_some_and(|length| offset.saturating_add(comes) > length) {
+            if length.is_some_and(|length| offset.saturating_add(body_bytes) > length) {
                 return Err(too_many_bytes());
             }
             if let Some(nodes) = node.handle().full_nodes() {
@@ -221,33 +233,38 @@ impl Caller {
             let actor = self.actor().await?;
             if length == Some(found.size) {
                 if !reaches_end(body, found.size.saturating_sub(offset)).await? {
-                    return Ok(Received { offset, finished: None });
+                    return Ok(ReceiveOutcome { offset, finished: None });
                 }
-                return Ok(Received { offset: found.size, finished: Some(self.finish_whole(found).await?) });
+                return Ok(ReceiveOutcome {
+                    offset: found.size,
+                    finished: Some(self.commit_complete_upload(found).await?),
+                });
             }
-            let last = || self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
-            let received = receive(node, actor.clone(), found, length, body, last).await?;
-            Ok(Received { offset: received.offset, finished: received.finished.map(entry).transpose()? })
+            let commit_fields =
+                || self.finish_commit_fields(&self.fresh_operation_key(), actor.user, found.upload_id, None);
+            let received = receive(node, actor.clone(), found, length, body, commit_fields).await?;
+            Ok(ReceiveOutcome { offset: received.offset, finished: received.finished.map(entry).transpose()? })
         })
     }
 
     /// Takes an extent that may arrive before the upload has reached its offset, and appends it once the upload has.
     ///
     /// # Errors
-    /// When it is not a valid extent, the upload passes its offset or does not reach it in time, or has another hash there.
+    /// When it is not a valid extent, the upload passes its offset or does not reach it in time, or has another hash
+    /// there.
     #[inline(never)]
     pub fn receive_ahead<'a>(
         &'a self,
         found: &'a UploadStat,
-        extent: ExtentAhead,
+        extent: OutOfOrderExtent,
         body: UploadBody<'a>,
-    ) -> BoxFuture<'a, ApiResult<Received>> {
+    ) -> BoxFuture<'a, ApiResult<ReceiveOutcome>> {
         Box::pin(async move {
             if let Some(nodes) = self.node().handle().full_nodes() {
                 return Err(ApiError::directory_full(&nodes));
             }
-            receive_ahead(self.node(), self.actor().await?, found, extent, body).await?;
-            Ok(Received { offset: extent.offset + extent.size, finished: None })
+            receive_out_of_order(self.node(), self.actor().await?, found, extent, body).await?;
+            Ok(ReceiveOutcome { offset: extent.offset + extent.size, finished: None })
         })
     }
 
@@ -259,8 +276,8 @@ impl Caller {
         Ok(self.node().handle().read_local(|store| query::policy(store)).await?.extent_bytes)
     }
 
-    /// Handles a request that resumes an upload at `offset` although it has become a file of `size` bytes: its commit was
-    /// still in flight when the client asked for the offset.
+    /// Handles a request that resumes an upload at `offset` although it has become a file of `size` bytes: its commit
+    /// was still in flight when the client asked for the offset.
     ///
     /// # Errors
     /// When the body is anything but the last byte, or nothing at the end.
@@ -271,11 +288,11 @@ impl Caller {
         size: u64,
         offset: u64,
         body: UploadBody<'a>,
-    ) -> BoxFuture<'a, ApiResult<Received>> {
+    ) -> BoxFuture<'a, ApiResult<ReceiveOutcome>> {
         Box::pin(async move {
             match size.checked_sub(offset) {
                 Some(left @ (0 | 1)) if reaches_end(body, left).await? => {
-                    Ok(Received { offset: size, finished: Some(stat) })
+                    Ok(ReceiveOutcome { offset: size, finished: Some(stat) })
                 }
                 _ => Err(ApiError::new(Code::NotFound, "this upload is already complete and accepts no more data")),
             }
@@ -287,11 +304,11 @@ impl Caller {
     /// # Errors
     /// When data is missing, or the target cannot be written.
     #[inline(never)]
-    pub fn finish_upload(&self, id: ContentId, target: Option<Target>) -> BoxFuture<'_, ApiResult<Stat>> {
+    pub fn finish_upload(&self, id: ContentId, target: Option<StoreTarget>) -> BoxFuture<'_, ApiResult<Stat>> {
         Box::pin(async move {
             let found = match self.upload(id).await? {
-                Upload::Open(found) => found,
-                Upload::File(stat, _) => return check_became(*stat, target.as_ref()),
+                ResumableUploadState::Open(found) => found,
+                ResumableUploadState::File(stat, _) => return check_completed_target(*stat, target.as_ref()),
             };
             let missing = found.upload.length.is_some_and(|all| all != found.size);
             if found.extents == 0 || !found.upload.tail.is_empty() || missing {
@@ -304,9 +321,9 @@ impl Caller {
                 ));
             }
             let (node, actor) = (self.node(), self.actor().await?);
-            let purpose = target.map(|target| target.purpose(self.shown_locks()));
-            let last = self.finishing(&self.name(), actor.user, id, purpose.clone());
-            entry(Sending::of(node, actor, &found).finish(purpose, last).await?)
+            let purpose = target.map(|target| target.purpose(self.lock_tokens()));
+            let commit_fields = self.finish_commit_fields(&self.operation_key(), actor.user, id, purpose.clone());
+            entry(ExtentUpload::of(node, actor, &found).finish(purpose, commit_fields).await?)
         })
     }
 
@@ -315,8 +332,9 @@ impl Caller {
     /// # Errors
     /// When the caller has no such upload, or it is already complete.
     pub async fn end_upload(&self, upload_id: ContentId) -> ApiResult<()> {
-        let (user, known): (_, Result<(), Rejection>) =
-            self.read(move |store, who| Ok((who.user, query::has_upload(store, who.user, upload_id)?))).await?;
+        let (user, known): (_, Result<(), Rejection>) = self
+            .read(move |store, principal| Ok((principal.user, query::has_upload(store, principal.user, upload_id)?)))
+            .await?;
         known?;
         let (node, command) = (self.node(), command::EndUpload { user, upload_id });
         let outcome = node.propose(self.actor().await?.proposal(None, command)).await?;
@@ -333,19 +351,22 @@ impl Caller {
     ///
     /// # Errors
     /// When the cursor is invalid.
-    pub async fn uploads(&self, Paging { cursor, limit }: Paging) -> ApiResult<UploadPage> {
-        let uploads = self.read_many(move |store, who| query::uploads(store, who.user, cursor.as_deref(), limit));
+    pub async fn uploads(&self, PageParams { cursor, limit }: PageParams) -> ApiResult<UploadPage> {
+        let uploads =
+            self.read_many(move |store, principal| query::uploads(store, principal.user, cursor.as_deref(), limit));
         Ok(uploads.await??)
     }
 
-    /// The id to propose for a new upload. It is random; a retry learns the first attempt's id from the idempotency record.
+    /// The id to propose for a new upload. It is random; a retry learns the first attempt's id from the idempotency
+    /// record.
     ///
-    /// Nodes of schema 1 keep no such record, and recognise a retry by an id that they derive from the key. That id is used
-    /// while the cluster may have such nodes, and for as long as an upload that they began, or its content, exists.
+    /// Nodes of schema 1 keep no such record, and recognise a retry by an id that they derive from the key. That id is
+    /// used while the cluster may have such nodes, and for as long as an upload that they began, or its content,
+    /// exists.
     pub(super) async fn new_upload_id(&self, kind: &str) -> ApiResult<ContentId> {
         let (node, user) = (self.node(), self.user().await?);
         let random = ContentId(node.clock.random_u128());
-        let Some(key) = self.change_name() else { return Ok(random) };
+        let Some(key) = self.idempotency_key() else { return Ok(random) };
         let mac = node.data_key().mac(kind, &[&user.0.to_be_bytes(), key.as_bytes()]);
         let derived = ContentId(u128::from_be_bytes(*mac.first_chunk().unwrap_or(&[0; 16])));
         let needs_derived = self.read(move |store, _| {
@@ -358,10 +379,10 @@ impl Caller {
 
     /// Whether no content has this id.
     async fn is_unused(&self, id: ContentId) -> ApiResult<bool> {
-        let read = self.read(move |store, who| {
+        let read = self.read(move |store, principal| {
             let is_sealed = query::missing_contents(store, &[id])?.is_empty();
             Ok(!is_sealed
-                && query::has_upload(store, who.user, id)?.is_err()
+                && query::has_upload(store, principal.user, id)?.is_err()
                 && query::extents(store, id, 0, 1)?.is_empty())
         });
         read.await
@@ -388,7 +409,8 @@ pub fn resume_offset(found: &UploadStat) -> u64 {
     if awaits_commit(found) { found.size.saturating_sub(1) } else { found.offset() }
 }
 
-/// Reads a body whose bytes are stored already, and returns whether it has the `left` bytes up to the end of the upload.
+/// Reads a body whose bytes are stored already, and returns whether it has the `left` bytes up to the end of the
+/// upload.
 async fn reaches_end(body: UploadBody<'_>, left: u64) -> ApiResult<bool> {
     match hash_only(body, left).await {
         Ok(sent) => Ok(sent.size == left),
@@ -401,15 +423,15 @@ async fn reaches_end(body: UploadBody<'_>, left: u64) -> ApiResult<bool> {
 ///
 /// # Errors
 /// When `target` is another file.
-pub fn check_became(stat: Stat, target: Option<&Target>) -> ApiResult<Stat> {
+pub fn check_completed_target(stat: Stat, target: Option<&StoreTarget>) -> ApiResult<Stat> {
     let is_same = match target {
         None => true,
-        Some(Target::Version { file: FileRef::Id(id), .. }) => *id == stat.file_id,
+        Some(StoreTarget::Version { file: FileRef::Id(id), .. }) => *id == stat.file_id,
         Some(
-            Target::New(at)
-            | Target::Locked(at, _)
-            | Target::Replacing(at, _)
-            | Target::Version { file: FileRef::Path(at), .. },
+            StoreTarget::New(at)
+            | StoreTarget::Locked(at, _)
+            | StoreTarget::Replacing(at, _)
+            | StoreTarget::Version { file: FileRef::Path(at), .. },
         ) => at.path == stat.path && at.owner.as_ref().is_none_or(|owner| *owner == stat.owner),
     };
     if is_same {
@@ -429,14 +451,14 @@ fn conflict(offset: u64) -> ApiError {
 }
 
 /// The id and the expiry in the outcome of a beginning.
-pub(super) fn begun(outcome: Outcome) -> ApiResult<(ContentId, WallTime)> {
+pub(super) fn started_upload(outcome: Outcome) -> ApiResult<(ContentId, WallTime)> {
     match outcome {
         Outcome::Upload { upload_id, expires_at, .. } => Ok((upload_id, expires_at)),
         other => Err(ApiError::unexpected(&other)),
     }
 }
 
-fn ended() -> ApiError {
+fn upload_ended_error() -> ApiError {
     let detail = "the upload with this Idempotency-Key accepts no more data, and this data was not stored: use a new \
         key for a new upload";
     ApiError::new(Code::AlreadyExists, detail)

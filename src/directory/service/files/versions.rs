@@ -1,6 +1,6 @@
 //! Lists and restores old versions of files.
 
-use super::look::Paging;
+use super::listing::PageParams;
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
 use ringmaster_domain::query::{self, VersionPage};
@@ -13,9 +13,9 @@ impl Caller {
     ///
     /// # Errors
     /// When the caller lacks write access: old versions may contain data that a reader was not meant to see.
-    pub async fn versions(&self, file: FileRef, Paging { cursor, limit }: Paging) -> ApiResult<VersionPage> {
-        let versions =
-            self.read_many(move |store, who| query::versions(store, who.user, &file, cursor.as_deref(), limit));
+    pub async fn versions(&self, file: FileRef, PageParams { cursor, limit }: PageParams) -> ApiResult<VersionPage> {
+        let versions = self
+            .read_many(move |store, principal| query::versions(store, principal.user, &file, cursor.as_deref(), limit));
         Ok(versions.await??)
     }
 

@@ -2,14 +2,14 @@
 //! here is in this node's memory; none is replicated.
 
 pub(crate) mod guesses;
+mod hash_queue;
 pub(crate) mod oidc;
 pub(crate) mod passwords;
 pub(crate) mod secret_guesses;
 pub(crate) mod signups;
 mod strength;
 mod touches;
-mod turns;
 
+pub(crate) use hash_queue::HashPriority;
 pub use strength::check_password;
-pub(crate) use touches::{InUse, Touches};
-pub(crate) use turns::Standing;
+pub(crate) use touches::{RecentTouches, UsedCredential};

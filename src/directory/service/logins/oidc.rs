@@ -10,8 +10,8 @@ use anyhow::Context as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::error::{ApiError, ApiResult};
-use ringmaster_client::oidc::{Claims, Client, IdentityProvider, Options};
-use ringmaster_config::{DirectoryConfig, GroupMapping, IssuerSignup};
+use ringmaster_client::oidc::{IdentityProvider, IdentityProviderOptions, OidcClaims, OidcClientConfig};
+use ringmaster_config::{DirectoryConfig, GroupMapping, OidcSignupMode};
 use ringmaster_domain::UserId;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::local;
@@ -19,26 +19,26 @@ use ringmaster_protocol::problem::Code;
 
 /// The most logins that wait for the provider. It is below the limit on all logins, so a hung provider cannot block
 /// password logins.
-const WAITING: usize = 16;
+const MAX_PENDING_LOGINS: usize = 16;
 
 pub(crate) struct OidcLogins {
-    pub(crate) issuer: IdentityProvider,
+    pub(crate) provider: IdentityProvider,
     /// The base URL for browser logins, without a trailing slash.
     pub(crate) public_url: String,
     /// Whether every user of the provider may get an account, regardless of the signup policy.
-    pub(crate) vouched: bool,
+    pub(crate) allows_signup: bool,
     username_claim: String,
     /// The claim and the value that identify an admin.
     admin: Option<(String, String)>,
     /// A claim that names groups; empty for none.
     groups_claim: String,
     group_map: Vec<GroupMapping>,
-    places: Semaphore,
+    permits: Semaphore,
 }
 
 /// The rights that a login's claims give a user. `None` means unknown: the user keeps the current ones.
 #[derive(Clone, Debug)]
-pub(crate) struct Rights {
+pub(crate) struct ClaimedRights {
     pub(crate) admin: Option<bool>,
     /// Local names of groups, which need not exist.
     pub(crate) groups: Option<Vec<String>>,
@@ -63,8 +63,8 @@ impl OidcLogins {
         let secret = oidc.client_secret_file.as_ref().map(read).transpose()?;
         let scope = if oidc.username_claim == "email" { "openid profile email" } else { "openid profile" };
         let more = oidc.groups_claim.clone();
-        let client = Client { issuer, client_id: oidc.client_id.clone(), secret, scope, more };
-        let mut options = Options::default();
+        let client = OidcClientConfig { issuer, client_id: oidc.client_id.clone(), secret, scope, more };
+        let mut options = IdentityProviderOptions::default();
         options.scopes.clone_from(&oidc.scopes);
         options.optional_scopes = vec![oidc.admin_claim.clone()];
         if oidc.userinfo {
@@ -76,14 +76,14 @@ impl OidcLogins {
         options.proxy.clone_from(&oidc.proxy);
         let admin = Some((oidc.admin_claim.clone(), oidc.admin_value.clone())).filter(|(claim, _)| !claim.is_empty());
         Ok(Some(Self {
-            issuer: IdentityProvider::with_options(client, options, clock)?,
+            provider: IdentityProvider::with_options(client, options, clock)?,
             public_url: config.public_url(),
-            vouched: oidc.signup == IssuerSignup::Open,
+            allows_signup: oidc.signup == OidcSignupMode::Open,
             username_claim: oidc.username_claim.clone(),
             admin,
             groups_claim: oidc.groups_claim.clone(),
             group_map: oidc.group_map.clone(),
-            places: Semaphore::new(WAITING),
+            permits: Semaphore::new(MAX_PENDING_LOGINS),
         }))
     }
 
@@ -91,17 +91,19 @@ impl OidcLogins {
     ///
     /// # Errors
     /// When too many calls are in flight.
-    pub(crate) fn place(&self) -> ApiResult<SemaphorePermit<'_>> {
+    pub(crate) fn try_acquire(&self) -> ApiResult<SemaphorePermit<'_>> {
         let detail = "too many logins are waiting for the identity provider: try again in a few seconds, or log in \
             with a password";
-        self.places.try_acquire().map_err(|_| ApiError::new(Code::Overloaded, detail).after(Duration::from_secs(5)))
+        self.permits
+            .try_acquire()
+            .map_err(|_| ApiError::new(Code::Overloaded, detail).retry_after(Duration::from_secs(5)))
     }
 
     /// The preferred name for a new account.
     ///
     /// # Errors
     /// If the provider did not send the configured claim.
-    pub(crate) fn username(&self, claims: &Claims) -> ApiResult<String> {
+    pub(crate) fn username(&self, claims: &OidcClaims) -> ApiResult<String> {
         let claim = &self.username_claim;
         if let Some(claimed) = claims.text(claim) {
             return Ok(names::username(claimed, &claims.subject));
@@ -120,7 +122,7 @@ impl OidcLogins {
     }
 
     /// Interprets the admin and groups claims. A claim that is not configured gives no rights.
-    pub(crate) fn rights(&self, claims: &Claims) -> Rights {
+    pub(crate) fn rights(&self, claims: &OidcClaims) -> ClaimedRights {
         let is_known = |claim: &str| claims.why_unknown(claim).is_none();
         let admin = match &self.admin {
             Some((claim, value)) => is_known(claim).then(|| claims.has(claim, value)),
@@ -130,11 +132,12 @@ impl OidcLogins {
             "" => Some(Vec::new()),
             claim => is_known(claim).then(|| names::groups(&claims.texts(claim), &self.group_map)),
         };
-        Rights { admin, groups }
+        ClaimedRights { admin, groups }
     }
 
-    /// Logs each configured claim that is unknown or absent. `is_change` says whether this login changes the user's rights.
-    pub(crate) fn log_missing_claims(&self, claims: &Claims, user_id: UserId, is_change: bool) {
+    /// Logs each configured claim that is unknown or absent. `is_change` says whether this login changes the user's
+    /// rights.
+    pub(crate) fn log_missing_claims(&self, claims: &OidcClaims, user_id: UserId, is_change: bool) {
         let admin_claim = self.admin.as_ref().map(|(claim, _)| claim).filter(|claim| **claim != self.groups_claim);
         for claim in admin_claim.into_iter().chain([&self.groups_claim]).filter(|claim| !claim.is_empty()) {
             let absent = "the identity provider did not send a configured claim: it counts as empty";

@@ -15,24 +15,24 @@ use subtle::ConstantTimeEq as _;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::turns::{Standing, Turns};
+use super::hash_queue::{HashPriority, PasswordJobQueue};
 use crate::error::{ApiError, ApiResult};
-use crate::metrics::requests::ANSWERED_WITHIN;
+use crate::metrics::requests::REQUEST_DEADLINE;
 use ringmaster_platform::host::is_simulated;
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Counter, Metrics};
 
 /// The most hashing threads. They are also limited to half of the cores.
-const THREADS: usize = 2;
+const MAX_THREADS: usize = 2;
 /// The longest wait for a result. It is below the request deadline, so the client gets a definite rejection instead of
 /// an unknown outcome.
-const LONGEST: Duration = Duration::from_secs(8);
-const _: () = assert!(LONGEST.as_millis() < ANSWERED_WITHIN.as_millis(), "there is no time left to answer");
+const MAX_WAIT: Duration = Duration::from_secs(8);
+const _: () = assert!(MAX_WAIT.as_millis() < REQUEST_DEADLINE.as_millis(), "there is no time left to answer");
 /// Used when the user does not exist, so that timing does not reveal which accounts exist.
-const NOBODYS_SALT: &[u8] = b"nobody has this!";
+const DUMMY_SALT: &[u8] = b"nobody has this!";
 
 #[derive(Debug)]
-enum Work {
+enum PasswordOperation {
     Hash {
         salt: [u8; 16],
         hashed: oneshot::Sender<Result<String, String>>,
@@ -45,24 +45,24 @@ enum Work {
 }
 
 #[derive(Debug)]
-struct Job {
+struct PasswordJob {
     password: String,
-    work: Work,
+    work: PasswordOperation,
 }
 
-impl Job {
+impl PasswordJob {
     /// Does the work and sends its result. Returns whether it proved a password, or `None` if the caller has gone.
     fn run(self, memory: &mut Vec<Block>) -> Option<bool> {
         let Self { password, work } = self;
         match work {
-            Work::Hash { salt, hashed } if !hashed.is_closed() => {
+            PasswordOperation::Hash { salt, hashed } if !hashed.is_closed() => {
                 drop(hashed.send(hash(&password, &salt, memory).map_err(|error| error.to_string())));
                 Some(false)
             }
-            Work::Verify { stored, verified } if !verified.is_closed() => {
-                let right = is_right(&password, stored.as_deref(), memory);
-                let is_proven = matches!(right, Ok(true));
-                drop(verified.send(right.map_err(|error| error.to_string())));
+            PasswordOperation::Verify { stored, verified } if !verified.is_closed() => {
+                let outcome = verify(&password, stored.as_deref(), memory);
+                let is_proven = matches!(outcome, Ok(true));
+                drop(verified.send(outcome.map_err(|error| error.to_string())));
                 Some(is_proven)
             }
             _ => None,
@@ -72,63 +72,68 @@ impl Job {
 
 /// Submits jobs to the hashing threads, which stop when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Passwords {
-    turns: Arc<Turns<Job>>,
+pub(crate) struct PasswordHashPool {
+    queue: Arc<PasswordJobQueue<PasswordJob>>,
     refused: Counter,
 }
 
-impl Drop for Passwords {
+impl Drop for PasswordHashPool {
     fn drop(&mut self) {
-        self.turns.end();
+        self.queue.close();
     }
 }
 
-impl Passwords {
+impl PasswordHashPool {
     /// # Errors
     /// When the threads cannot be started.
     pub(crate) fn start(metrics: &Metrics) -> anyhow::Result<Self> {
-        let turns = Arc::new(Turns::new());
+        let queue = Arc::new(PasswordJobQueue::new());
         for _ in 0..threads() {
-            let turns = Arc::clone(&turns);
+            let queue = Arc::clone(&queue);
             let thread = std::thread::Builder::new().name("passwords".to_owned());
-            thread.spawn(move || work(&turns)).context("cannot start the threads that hash passwords")?;
+            thread.spawn(move || run_worker(&queue)).context("cannot start the threads that hash passwords")?;
         }
         let refused = metrics.counter(
             "ringmaster_passwords_refused_total",
             "Logins and signups refused because the password hashing queue was full",
         );
-        Ok(Self { turns, refused })
+        Ok(Self { queue, refused })
     }
 
     /// Hashes a password into a PHC string.
-    pub(crate) async fn hash(&self, password: String, salt: [u8; 16], whose: Standing) -> ApiResult<String> {
-        let (hashed, answer) = oneshot::channel();
-        self.give(Job { password, work: Work::Hash { salt, hashed } }, whose)?;
-        self.hear(answer).await
+    pub(crate) async fn hash(&self, password: String, salt: [u8; 16], priority: HashPriority) -> ApiResult<String> {
+        let (hashed, result) = oneshot::channel();
+        self.submit(PasswordJob { password, work: PasswordOperation::Hash { salt, hashed } }, priority)?;
+        self.wait_for_result(result).await
     }
 
     /// Whether the password matches the hash `stored`. Without a hash, it does the same amount of work and returns
     /// false.
-    pub(crate) async fn is_right(&self, password: String, stored: Option<String>, whose: Standing) -> ApiResult<bool> {
-        let (verified, answer) = oneshot::channel();
-        self.give(Job { password, work: Work::Verify { stored, verified } }, whose)?;
-        self.hear(answer).await
+    pub(crate) async fn verify(
+        &self,
+        password: String,
+        stored: Option<String>,
+        priority: HashPriority,
+    ) -> ApiResult<bool> {
+        let (verified, result) = oneshot::channel();
+        self.submit(PasswordJob { password, work: PasswordOperation::Verify { stored, verified } }, priority)?;
+        self.wait_for_result(result).await
     }
 
     /// Waits up to `MAX_WAIT`. After a timeout, the threads skip the job.
-    async fn hear<T>(&self, answer: oneshot::Receiver<Result<T, String>>) -> ApiResult<T> {
-        match tokio::time::timeout(LONGEST, answer).await {
-            Ok(answer) => answer.map_err(ApiError::internal)?.map_err(ApiError::internal),
+    async fn wait_for_result<T>(&self, result: oneshot::Receiver<Result<T, String>>) -> ApiResult<T> {
+        match tokio::time::timeout(MAX_WAIT, result).await {
+            Ok(result) => result.map_err(ApiError::internal)?.map_err(ApiError::internal),
             Err(_) => Err(self.refuse()),
         }
     }
 
-    fn give(&self, job: Job, whose: Standing) -> ApiResult<()> {
+    fn submit(&self, job: PasswordJob, priority: HashPriority) -> ApiResult<()> {
         if is_simulated() {
             job.run(&mut Vec::new());
             return Ok(());
         }
-        if self.turns.give(job, whose) {
+        if self.queue.try_push(job, priority) {
             return Ok(());
         }
         Err(self.refuse())
@@ -145,26 +150,26 @@ fn threads() -> usize {
     if is_simulated() {
         return 0;
     }
-    (std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2).clamp(1, THREADS)
+    (std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2).clamp(1, MAX_THREADS)
 }
 
 /// The priority of the hashing threads. A flood of guesses gets only idle CPU time, or a tenth of a core under
 /// contention.
 #[cfg(target_os = "linux")]
-const BEHIND: i32 = 10;
+const NICE_LEVEL: i32 = 10;
 
-fn work(turns: &Turns<Job>) {
+fn run_worker(queue: &PasswordJobQueue<PasswordJob>) {
     // On Linux `nice` affects only this thread; elsewhere it would affect the whole process.
     #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::process::nice(BEHIND) {
+    if let Err(error) = rustix::process::nice(NICE_LEVEL) {
         tracing::warn!(%error, "cannot lower the priority of the password hashing threads");
     }
-    let (mut memory, mut rests_until) = (Vec::new(), Instant::now());
-    while let Some((job, whose)) = turns.next(rests_until) {
-        let begun = Instant::now();
+    let (mut memory, mut paused_until) = (Vec::new(), Instant::now());
+    while let Some((job, priority)) = queue.next(paused_until) {
+        let started_at = Instant::now();
         let Some(is_proven) = job.run(&mut memory) else { continue };
-        if whose == Standing::Stranger && !is_proven {
-            rests_until = Instant::now() + begun.elapsed();
+        if priority == HashPriority::Unknown && !is_proven {
+            paused_until = Instant::now() + started_at.elapsed();
         }
     }
 }
@@ -172,7 +177,7 @@ fn work(turns: &Turns<Job>) {
 /// The crate's defaults: 19 MiB, two passes (OWASP's first choice). The simulator uses the cheapest parameters.
 fn hash(password: &str, salt: &[u8], memory: &mut Vec<Block>) -> anyhow::Result<String> {
     let params = match is_simulated() {
-        true => Params::new(Params::MIN_M_COST, Params::MIN_T_COST, Params::MIN_P_COST, None).map_err(said)?,
+        true => Params::new(Params::MIN_M_COST, Params::MIN_T_COST, Params::MIN_P_COST, None).map_err(to_anyhow)?,
         false => Params::DEFAULT,
     };
     let mut out = [0; Params::DEFAULT_OUTPUT_LEN];
@@ -180,23 +185,23 @@ fn hash(password: &str, salt: &[u8], memory: &mut Vec<Block>) -> anyhow::Result<
     let hash = PasswordHash {
         algorithm: Algorithm::default().ident(),
         version: Some(Version::default().into()),
-        params: ParamsString::try_from(&params).map_err(said)?,
-        salt: Some(Salt::new(salt).map_err(said)?),
-        hash: Some(Output::new(&out).map_err(said)?),
+        params: ParamsString::try_from(&params).map_err(to_anyhow)?,
+        salt: Some(Salt::new(salt).map_err(to_anyhow)?),
+        hash: Some(Output::new(&out).map_err(to_anyhow)?),
     };
     Ok(hash.to_string())
 }
 
-fn is_right(password: &str, stored: Option<&str>, memory: &mut Vec<Block>) -> anyhow::Result<bool> {
+fn verify(password: &str, stored: Option<&str>, memory: &mut Vec<Block>) -> anyhow::Result<bool> {
     let Some(stored) = stored else {
-        hash(password, NOBODYS_SALT, memory)?;
+        hash(password, DUMMY_SALT, memory)?;
         return Ok(false);
     };
-    let stored = PasswordHash::new(stored).map_err(said)?;
+    let stored = PasswordHash::new(stored).map_err(to_anyhow)?;
     let (salt, expected) = (stored.salt.as_ref().context("no salt")?, stored.hash.as_ref().context("no hash")?);
-    let algorithm = Algorithm::try_from(stored.algorithm.as_str()).map_err(said)?;
-    let version = stored.version.map(Version::try_from).transpose().map_err(said)?.unwrap_or_default();
-    let params = Params::try_from(&stored).map_err(said)?;
+    let algorithm = Algorithm::try_from(stored.algorithm.as_str()).map_err(to_anyhow)?;
+    let version = stored.version.map(Version::try_from).transpose().map_err(to_anyhow)?.unwrap_or_default();
+    let params = Params::try_from(&stored).map_err(to_anyhow)?;
     let mut out = vec![0; expected.as_bytes().len()];
     fill(algorithm, version, &params, (password, salt), memory, &mut out)?;
     Ok(out.ct_eq(expected.as_bytes()).into())
@@ -212,10 +217,10 @@ fn fill(
 ) -> anyhow::Result<()> {
     memory.resize(params.block_count(), Block::new());
     let argon = Argon2::new(algorithm, version, params.clone());
-    argon.hash_password_into_with_memory(password.as_bytes(), salt, out, memory).map_err(said)
+    argon.hash_password_into_with_memory(password.as_bytes(), salt, out, memory).map_err(to_anyhow)
 }
 
-fn said(error: impl ToString) -> anyhow::Error {
+fn to_anyhow(error: impl ToString) -> anyhow::Error {
     anyhow::anyhow!(error.to_string())
 }
 
@@ -223,44 +228,44 @@ fn said(error: impl ToString) -> anyhow::Error {
 mod tests {
     use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 
-    use super::super::turns::WAITING;
+    use super::super::hash_queue::MAX_QUEUED;
     use super::*;
 
     /// Hashes must be interchangeable with those of the crate's high-level API.
     #[tokio::test]
-    async fn a_hash_is_the_one_that_the_crate_itself_makes() {
-        let passwords = Passwords::start(&Metrics::new()).expect("threads");
+    async fn hashes_match_the_argon2_crate() {
+        let passwords = PasswordHashPool::start(&Metrics::new()).expect("threads");
         let salt = *b"sixteen bytes ok";
-        let own = passwords.hash("correct horse".to_owned(), salt, Standing::Known).await.expect("hashed");
+        let own = passwords.hash("correct horse".to_owned(), salt, HashPriority::Known).await.expect("hashed");
         let theirs: PasswordHash = Argon2::default().hash_password_with_salt(b"correct horse", &salt).expect("hashed");
         assert_eq!(own, theirs.to_string());
         Argon2::default().verify_password(b"correct horse", &theirs).expect("right");
-        for (password, stored, right) in
+        for (password, stored, outcome) in
             [("correct horse", Some(&own), true), ("wrong horse", Some(&own), false), ("correct horse", None, false)]
         {
-            let is_right =
-                passwords.is_right(password.to_owned(), stored.cloned(), Standing::Stranger).await.expect("verified");
-            assert_eq!(is_right, right, "{password}");
+            let verify =
+                passwords.verify(password.to_owned(), stored.cloned(), HashPriority::Unknown).await.expect("verified");
+            assert_eq!(verify, outcome, "{password}");
         }
     }
 
     /// Models threads that get no CPU time on an overloaded machine.
     #[tokio::test(start_paused = true)]
-    async fn who_waits_too_long_is_told_so_before_his_request_is_given_up() {
+    async fn queued_job_times_out_before_the_request_deadline() {
         let refused = Metrics::new().counter("ringmaster_refused_total", "Refused");
-        let without_threads = Passwords { turns: Arc::new(Turns::new()), refused };
-        let begun = tokio::time::Instant::now();
-        let answer = without_threads.is_right("guess".to_owned(), None, Standing::Stranger).await;
-        assert_eq!(answer.expect_err("nobody looked at it").code, Code::TooManyRequests);
-        assert!(begun.elapsed() < ANSWERED_WITHIN);
+        let without_threads = PasswordHashPool { queue: Arc::new(PasswordJobQueue::new()), refused };
+        let started_at = tokio::time::Instant::now();
+        let result = without_threads.verify("guess".to_owned(), None, HashPriority::Unknown).await;
+        assert_eq!(result.expect_err("nobody looked at it").code, Code::TooManyRequests);
+        assert!(started_at.elapsed() < REQUEST_DEADLINE);
     }
 
     #[tokio::test]
-    async fn what_finds_no_place_is_refused_at_once() {
-        let passwords = Passwords::start(&Metrics::new()).expect("threads");
-        let asked = (0..3 * WAITING).map(|_| passwords.is_right("guess".to_owned(), None, Standing::Stranger));
-        let answers = futures_util::future::join_all(asked).await;
-        let refused = answers.iter().filter(|answer| answer.is_err()).count();
-        assert!((1..3 * WAITING).contains(&refused), "{refused}");
+    async fn full_queue_rejects_immediately() {
+        let passwords = PasswordHashPool::start(&Metrics::new()).expect("threads");
+        let requests = (0..3 * MAX_QUEUED).map(|_| passwords.verify("guess".to_owned(), None, HashPriority::Unknown));
+        let results = futures_util::future::join_all(requests).await;
+        let refused = results.iter().filter(|result| result.is_err()).count();
+        assert!((1..3 * MAX_QUEUED).contains(&refused), "{refused}");
     }
 }

@@ -5,25 +5,25 @@
 
 use crate::error::{ApiError, ApiResult};
 
-const FEWEST_LETTERS: usize = 8;
+const MIN_CHARS: usize = 8;
 /// Bounds the cost of hashing.
-const MOST_BYTES: usize = 1024;
+const MAX_BYTES: usize = 1024;
 /// Lowercase and sorted.
 const COMMON: &str = include_str!("common_passwords.txt");
 
 /// # Errors
 /// When the password is easy to guess, too short or too long.
 pub fn check_password(password: &str, username: &str) -> ApiResult<()> {
-    if password.chars().count() < FEWEST_LETTERS || password.len() > MOST_BYTES {
+    if password.chars().count() < MIN_CHARS || password.len() > MAX_BYTES {
         return Err(ApiError::invalid(
             "the password must have at least 8 characters and at most 1,024 bytes: choose another",
         ));
     }
     let lower = password.to_lowercase();
     let first = lower.chars().next();
-    let one_letter = lower.chars().all(|letter| Some(letter) == first);
-    let of_the_name = !username.is_empty() && lower.trim_matches(|letter: char| letter.is_ascii_digit()) == username;
-    if one_letter || of_the_name || lower == username || COMMON.lines().any(|common| common == lower) {
+    let is_repeated_char = lower.chars().all(|letter| Some(letter) == first);
+    let is_username = !username.is_empty() && lower.trim_matches(|letter: char| letter.is_ascii_digit()) == username;
+    if is_repeated_char || is_username || lower == username || COMMON.lines().any(|common| common == lower) {
         return Err(ApiError::invalid(
             "this password is too easy to guess: choose another, such as several unrelated words",
         ));
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_tried_first_is_refused_and_a_sentence_is_not() {
+    fn rejects_weak_passwords_and_accepts_passphrases() {
         let long = "x y".repeat(400);
         for wrong in [
             "",
@@ -61,9 +61,9 @@ mod tests {
     }
 
     #[test]
-    fn the_list_is_such_as_it_is_looked_up() {
+    fn common_list_is_sorted_and_lowercase() {
         let lines: Vec<&str> = COMMON.lines().collect();
         assert!(lines.len() > 300 && lines.is_sorted());
-        assert!(lines.iter().all(|line| line.chars().count() >= FEWEST_LETTERS && line.to_lowercase() == *line));
+        assert!(lines.iter().all(|line| line.chars().count() >= MIN_CHARS && line.to_lowercase() == *line));
     }
 }

@@ -10,18 +10,18 @@ use tokio::time::Instant;
 use ringmaster_domain::{AccessKey, Command, Sha256, command};
 
 /// After this time, a use that is still unrecorded is proposed again.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WINDOW: Duration = Duration::from_secs(60);
 /// Further uses are not recorded until the next window.
-const REMEMBERED: usize = 4096;
+const MAX_PER_WINDOW: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum InUse {
+pub(crate) enum UsedCredential {
     /// The SHA-256 of the session's token.
     Session(Sha256),
     Key(AccessKey),
 }
 
-impl InUse {
+impl UsedCredential {
     /// The command that records the use.
     pub(crate) fn command(self) -> Command {
         match self {
@@ -32,21 +32,21 @@ impl InUse {
 }
 
 #[derive(Debug)]
-pub(crate) struct Touches(Mutex<(Instant, HashSet<InUse>)>);
+pub(crate) struct RecentTouches(Mutex<(Instant, HashSet<UsedCredential>)>);
 
-impl Default for Touches {
+impl Default for RecentTouches {
     fn default() -> Self {
         Self(Mutex::new((Instant::now(), HashSet::new())))
     }
 }
 
-impl Touches {
+impl RecentTouches {
     /// Whether this is the credential's first use in the window, and the window has capacity.
-    pub(crate) fn begins(&self, in_use: InUse) -> bool {
-        let mut told = self.0.lock();
-        if told.0.elapsed() > PATIENCE {
-            *told = (Instant::now(), HashSet::new());
+    pub(crate) fn should_record(&self, credential: UsedCredential) -> bool {
+        let mut recent = self.0.lock();
+        if recent.0.elapsed() > WINDOW {
+            *recent = (Instant::now(), HashSet::new());
         }
-        told.1.len() < REMEMBERED && told.1.insert(in_use)
+        recent.1.len() < MAX_PER_WINDOW && recent.1.insert(credential)
     }
 }

@@ -1,11 +1,11 @@
 //! The status of the directory nodes, as this node sees it.
 
 use crate::error::{ApiError, ApiResult};
-use crate::node::Node;
+use crate::node::DirectoryNode;
 use crate::service::caller::Caller;
-use ringmaster_consensus::{MemberStatus, Status};
+use ringmaster_consensus::{ConsensusStatus, MemberStatus};
 use ringmaster_domain::{WallTime, query};
-use ringmaster_protocol::api::{self, Cluster, NodeInfo, NodeRole, NodeRoom};
+use ringmaster_protocol::api::{self, ClusterResponse, NodeInfo, NodeRole, NodeSpaceLevel};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
@@ -13,12 +13,12 @@ impl Caller {
     ///
     /// # Errors
     /// When the credentials are invalid in this node's state.
-    pub async fn cluster(&self) -> ApiResult<Cluster> {
-        self.known_here().await?;
+    pub async fn cluster(&self) -> ApiResult<ClusterResponse> {
+        self.authenticate_locally().await?;
         let (node, status) = (self.node(), self.node().handle().status());
-        let under_way = node.handle().read_local(|store| Ok(query::rotation(store)?.is_some())).await?;
-        let change = Some(node.secret_change(under_way));
-        Ok(Cluster {
+        let is_rotating = node.handle().read_local(|store| Ok(query::rotation(store)?.is_some())).await?;
+        let change = Some(node.secret_change(is_rotating));
+        Ok(ClusterResponse {
             cluster_id: status.cluster_id.map(|id| id.to_string()).unwrap_or_default(),
             name: status.cluster_name.clone(),
             node_id: status.node_id.0,
@@ -26,13 +26,13 @@ impl Caller {
             term: status.term,
             schema: status.schema.0,
             directory_full: status.full,
-            nodes: status.members.iter().map(|member| described(node, &status, member)).collect(),
-            secret_change: change.filter(|change| under_way || change.keys.len() > 1),
+            nodes: status.members.iter().map(|member| node_info(node, &status, member)).collect(),
+            secret_change: change.filter(|change| is_rotating || change.keys.len() > 1),
         })
     }
 }
 
-fn described(node: &Node, status: &Status, member: &MemberStatus) -> NodeInfo {
+fn node_info(node: &DirectoryNode, status: &ConsensusStatus, member: &MemberStatus) -> NodeInfo {
     NodeInfo {
         node_id: member.id.0,
         role: role(status, member),
@@ -41,7 +41,7 @@ fn described(node: &Node, status: &Status, member: &MemberStatus) -> NodeInfo {
         reachable: member.reachable,
         last_seen: member.silent.filter(|_| !member.reachable).map(|silent| {
             let ms = u64::try_from(silent.as_millis()).unwrap_or(u64::MAX);
-            api::time(WallTime(node.clock.agreed_ms().saturating_sub(ms)))
+            api::format_time(WallTime(node.clock.agreed_ms().saturating_sub(ms)))
         }),
         last_log_index: member.last_log_index,
         applied_index: member.applied_index,
@@ -49,18 +49,18 @@ fn described(node: &Node, status: &Status, member: &MemberStatus) -> NodeInfo {
         snapshot_index: member.snapshot_index,
         disk_free: member.disk_free,
         room: match member.room {
-            ringmaster_consensus::Room::Ample => NodeRoom::Ample,
-            ringmaster_consensus::Room::Low => NodeRoom::Low,
-            ringmaster_consensus::Room::Full => NodeRoom::Full,
+            ringmaster_consensus::FreeSpaceLevel::Ample => NodeSpaceLevel::Ample,
+            ringmaster_consensus::FreeSpaceLevel::Low => NodeSpaceLevel::Low,
+            ringmaster_consensus::FreeSpaceLevel::Full => NodeSpaceLevel::Full,
         },
         sync_ms: member.sync.map(|sync| u64::try_from(sync.as_millis()).unwrap_or(u64::MAX)),
-        clock_off_ms: node.clocks.off(member.id, status.node_id, node.clock.ahead_ms()),
+        clock_off_ms: node.clocks.skew(member.id, status.node_id, node.clock.ahead_ms()),
         version: member.version.clone(),
         trouble: member.trouble.clone().or_else(|| status.slow_disks.clone().filter(|_| member.id == status.node_id)),
     }
 }
 
-fn role(status: &Status, member: &MemberStatus) -> NodeRole {
+fn role(status: &ConsensusStatus, member: &MemberStatus) -> NodeRole {
     if status.leader == Some(member.id) {
         NodeRole::Leader
     } else if member.voter {
@@ -70,7 +70,7 @@ fn role(status: &Status, member: &MemberStatus) -> NodeRole {
     }
 }
 
-impl Node {
+impl DirectoryNode {
     /// Checks that this node can serve: it has a leader and the data key, has caught up since its start, and its disk
     /// accepts writes.
     ///
@@ -98,6 +98,6 @@ impl Node {
                 format!("the node is not ready, because it is waiting for {reason}: try again in a second"),
             ));
         }
-        self.secrets.is_open()
+        self.secrets.require_data_key()
     }
 }

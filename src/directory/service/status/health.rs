@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::replication::job_status;
 use crate::error::{ApiResult, SAFE_MODE_IS_ON};
-use crate::node::Node;
+use crate::node::DirectoryNode;
 use crate::placement::machines::copies_share_a_machine;
 use crate::service::caller::Caller;
-use ringmaster_consensus::{QueryKind, Status};
+use ringmaster_consensus::{ConsensusStatus, QueryKind};
 use ringmaster_domain::health::{RedundancyReport, usable_free_bytes};
-use ringmaster_domain::query::{self, Ring};
+use ringmaster_domain::query::{self, RingSnapshot};
 use ringmaster_domain::redundancy::{Margin, RedundancyModel};
 use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{ServerId, safe_mode};
@@ -25,12 +25,12 @@ impl Caller {
     /// # Errors
     /// When the credentials are invalid in this node's state.
     pub async fn health(&self) -> ApiResult<ClusterHealth> {
-        self.known_here().await?;
+        self.authenticate_locally().await?;
         self.node().health().await
     }
 }
 
-impl Node {
+impl DirectoryNode {
     pub(crate) async fn health(&self) -> ApiResult<ClusterHealth> {
         self.health_with(self.redundancy().await).await
     }
@@ -38,14 +38,14 @@ impl Node {
     pub(crate) async fn health_with(&self, redundancy: RedundancyReport) -> ApiResult<ClusterHealth> {
         let read = self.handle().read_local_as(QueryKind::Listing, |store| {
             let target = RedundancyModel::read(store)?.target();
-            Ok((query::ring(store)?, target, query::upkeep(store)?.pending(), safe_mode::is_on(store)?))
+            Ok((query::ring(store)?, target, query::backlog(store)?.pending(), safe_mode::is_on(store)?))
         });
         let (ring, target, pending_repairs, is_safe_mode) = read.await?;
         let repair_seconds_left = self.seconds_to_copy(redundancy.bytes_to_copy).await;
         let silent = self.suspects(&ring.servers);
         let is_silent = |server: &&Server| server.is_serving() && silent.contains(&server.server_id);
-        let facts = Facts {
-            directory: Directory::of(&self.handle().status()),
+        let inputs = HealthInputs {
+            directory: QuorumHealth::of(&self.handle().status()),
             silent_servers: ring.servers.iter().filter(is_silent).map(|server| server.server_id).collect(),
             is_safe_mode,
             writes_refused: self.writes_refused(&ring),
@@ -55,7 +55,7 @@ impl Node {
             pending_repairs,
             repair_seconds_left,
         };
-        Ok(assess(&facts))
+        Ok(assess(&inputs))
     }
 
     async fn seconds_to_copy(&self, bytes: u64) -> Option<u64> {
@@ -67,10 +67,10 @@ impl Node {
     }
 
     /// `None` until this node has a heartbeat of every server that accepts files.
-    fn usable_free_bytes(&self, ring: &Ring, target: Margin) -> Option<u64> {
+    fn usable_free_bytes(&self, ring: &RingSnapshot, target: Margin) -> Option<u64> {
         let mut free = Vec::new();
         for server in ring.servers.iter().filter(|server| server.is_eligible()) {
-            let heartbeat = self.servers.last(server.server_id)?;
+            let heartbeat = self.servers.last_heartbeat(server.server_id)?;
             let reserve = heartbeat.capacity / 100 * (100 - self.settings.high_water);
             free.push((server, heartbeat.free.saturating_sub(reserve)));
         }
@@ -79,7 +79,7 @@ impl Node {
 }
 
 #[derive(Default)]
-struct Directory {
+struct QuorumHealth {
     has_leader: bool,
     is_current: bool,
     voters: usize,
@@ -92,8 +92,8 @@ struct Directory {
     slow_disks: Option<String>,
 }
 
-impl Directory {
-    fn of(status: &Status) -> Self {
+impl QuorumHealth {
+    fn of(status: &ConsensusStatus) -> Self {
         let (working, failed): (Vec<_>, Vec<_>) =
             status.members.iter().partition(|member| member.reachable && member.trouble.is_none());
         Self {
@@ -112,9 +112,9 @@ impl Directory {
 }
 
 #[derive(Default)]
-struct Facts {
-    directory: Directory,
-    ring: Ring,
+struct HealthInputs {
+    directory: QuorumHealth,
+    ring: RingSnapshot,
     redundancy: RedundancyReport,
     pending_repairs: u64,
     repair_seconds_left: Option<u64>,
@@ -125,9 +125,9 @@ struct Facts {
     writes_refused: Option<String>,
 }
 
-fn assess(facts: &Facts) -> ClusterHealth {
-    let Facts { directory, ring, .. } = facts;
-    let data = data_health(facts);
+fn assess(inputs: &HealthInputs) -> ClusterHealth {
+    let HealthInputs { directory, ring, .. } = inputs;
+    let data = data_health(inputs);
     let quorum = directory.voters / 2 + 1;
     let mut problems: Vec<(HealthLevel, String, String)> = Vec::new();
     let mut report = |level, summary: String, action: &str| problems.push((level, summary, action.to_owned()));
@@ -145,14 +145,14 @@ fn assess(facts: &Facts) -> ClusterHealth {
     if ring.servers.is_empty() {
         report(HealthLevel::Degraded, "there is no file server".to_owned(), "add a file server");
     }
-    if let Some(reason) = &facts.writes_refused {
+    if let Some(reason) = &inputs.writes_refused {
         report(HealthLevel::Degraded, "writes are refused".to_owned(), reason);
     }
-    if facts.is_safe_mode {
+    if inputs.is_safe_mode {
         report(HealthLevel::Degraded, "safe mode is on".to_owned(), SAFE_MODE_IS_ON);
     }
     let absent =
-        ring.servers.iter().filter(|server| server.state == ServerState::Down).count() + facts.silent_servers.len();
+        ring.servers.iter().filter(|server| server.state == ServerState::Down).count() + inputs.silent_servers.len();
     if absent > 0 {
         let action = "start the file servers that `ringmaster ring status` shows as down or suspect, or remove them";
         report(HealthLevel::Degraded, format!("file servers that do not respond: {absent}"), action);
@@ -163,8 +163,8 @@ fn assess(facts: &Facts) -> ClusterHealth {
                        `copies`; see `ringmaster replication status`";
         let action = if data.usable_free_bytes == Some(0) { unblock } else { wait };
         report(HealthLevel::Degraded, format!("under-replicated files: {}", data.endangered_files), action);
-    } else if facts.pending_repairs > 0 && data.unreadable_files == 0 {
-        report(HealthLevel::Degraded, format!("pending repairs: {}", facts.pending_repairs), wait);
+    } else if inputs.pending_repairs > 0 && data.unreadable_files == 0 {
+        report(HealthLevel::Degraded, format!("pending repairs: {}", inputs.pending_repairs), wait);
     }
     if data.measuring {
         report(HealthLevel::Degraded, MEASURING.to_owned(), "check again when the node has counted all copies");
@@ -193,35 +193,35 @@ fn assess(facts: &Facts) -> ClusterHealth {
     if !health.stale {
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         health.tolerated_node_failures = number(directory.working.saturating_sub(quorum));
-        health.tolerated_machine_failures = number(fewest_machines(facts).saturating_sub(1));
+        health.tolerated_machine_failures = number(fewest_machines(inputs).saturating_sub(1));
     }
-    health.actions = problems.into_iter().map(|(.., action)| action).chain(improvements(facts)).collect();
+    health.actions = problems.into_iter().map(|(.., action)| action).chain(improvements(inputs)).collect();
     health
 }
 
-fn data_health(facts: &Facts) -> DataHealth {
-    let redundancy = &facts.redundancy;
+fn data_health(inputs: &HealthInputs) -> DataHealth {
+    let redundancy = &inputs.redundancy;
     let mut data = DataHealth::default();
     data.measuring = !redundancy.is_current;
     (data.unreadable_files, data.unreadable_bytes) = (redundancy.unreadable().files, redundancy.unreadable().bytes);
     (data.endangered_files, data.endangered_bytes) = (redundancy.endangered().files, redundancy.endangered().bytes);
     (data.written_off_files, data.written_off_bytes) = (redundancy.written_off.files, redundancy.written_off.bytes);
     data.last_copy_files = redundancy.last_copy().files;
-    data.repair_seconds_left = facts.repair_seconds_left;
-    data.usable_free_bytes = facts.usable_free_bytes;
+    data.repair_seconds_left = inputs.repair_seconds_left;
+    data.usable_free_bytes = inputs.usable_free_bytes;
     data
 }
 
 /// A lower bound for the number of working machines that hold any one file.
-fn fewest_machines(facts: &Facts) -> usize {
+fn fewest_machines(inputs: &HealthInputs) -> usize {
     // One silent disk may hold the only copy that a file has on its machine.
-    let silent = facts.ring.servers.iter().filter(|server| facts.silent_servers.contains(&server.server_id));
-    facts.redundancy.weakest.machines.saturating_sub(Margin::of_copies(silent).machines)
+    let silent = inputs.ring.servers.iter().filter(|server| inputs.silent_servers.contains(&server.server_id));
+    inputs.redundancy.weakest.machines.saturating_sub(Margin::of_copies(silent).machines)
 }
 
 /// Recommendations that would make the cluster safer although nothing has failed.
-fn improvements(facts: &Facts) -> Vec<String> {
-    let Facts { directory, ring, .. } = facts;
+fn improvements(inputs: &HealthInputs) -> Vec<String> {
+    let HealthInputs { directory, ring, .. } = inputs;
     let machines = ring.machines(Server::is_serving);
     let mut actions = Vec::new();
     if ring.copies == 1 && machines > 1 {
@@ -233,7 +233,7 @@ fn improvements(facts: &Facts) -> Vec<String> {
             "during failures a write may be acknowledged with one copy: run `ringmaster policy set min_copies=2`";
         actions.push(action.to_owned());
     }
-    if facts.redundancy.written_off.files > 0 {
+    if inputs.redundancy.written_off.files > 0 {
         let action =
             "some files were written off: restore them with `ringmaster lost refill`, or delete them permanently";
         actions.push(action.to_owned());
@@ -251,7 +251,7 @@ mod tests {
     use ringmaster_domain::{ClusterTime, ServerUuid};
 
     /// Three directory nodes, and one file server on each of `machines`.
-    fn cluster(copies: u32, machines: &[&str]) -> Facts {
+    fn cluster(copies: u32, machines: &[&str]) -> HealthInputs {
         let server = |(id, machine): (u64, &&str)| Server {
             named_machine: (*machine).to_owned(),
             ..Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))
@@ -259,20 +259,20 @@ mod tests {
         let servers: Vec<Server> = (1..).zip(machines).map(server).collect();
         let weakest = RedundancyModel::new(servers.clone(), copies as usize, 1).target();
         let redundancy = RedundancyReport { is_current: true, weakest, ..RedundancyReport::default() };
-        let directory = Directory {
+        let directory = QuorumHealth {
             has_leader: true,
             is_current: true,
             voters: 3,
             reachable: 3,
             working: 3,
-            ..Directory::default()
+            ..QuorumHealth::default()
         };
-        let ring = Ring { copies, required_machines: 2, order: Vec::new(), servers };
-        Facts { directory, ring, redundancy, ..Facts::default() }
+        let ring = RingSnapshot { copies, required_machines: 2, order: Vec::new(), servers };
+        HealthInputs { directory, ring, redundancy, ..HealthInputs::default() }
     }
 
-    fn tolerated(facts: &Facts) -> (HealthLevel, u32, u32) {
-        let health = assess(facts);
+    fn tolerated(inputs: &HealthInputs) -> (HealthLevel, u32, u32) {
+        let health = assess(inputs);
         (health.level, health.tolerated_node_failures, health.tolerated_machine_failures)
     }
 
@@ -287,9 +287,9 @@ mod tests {
     #[test]
     fn silent_disks_count_against_their_machine_once() {
         let tolerated_without = |machines: &[&str], silent: &[usize]| {
-            let mut facts = cluster(3, machines);
-            facts.silent_servers = silent.iter().map(|at| facts.ring.servers[*at].server_id).collect();
-            tolerated(&facts).2
+            let mut inputs = cluster(3, machines);
+            inputs.silent_servers = silent.iter().map(|at| inputs.ring.servers[*at].server_id).collect();
+            tolerated(&inputs).2
         };
         assert_eq!(tolerated_without(&["a", "a", "b", "b"], &[2]), 0, "a file may have its other copies on a");
         assert_eq!(tolerated_without(&["a", "a", "a", "b", "c"], &[0, 1, 2]), 1);
@@ -305,45 +305,46 @@ mod tests {
 
     #[test]
     fn failures_and_missing_copies_use_up_the_tolerance() {
-        let mut facts = cluster(3, &["a", "b", "c"]);
-        facts.silent_servers.insert(ServerId(1));
-        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 1));
-        (facts.redundancy.weakest.machines, facts.directory.working, facts.directory.failed) = (2, 2, vec![(3, None)]);
-        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 0, 0));
+        let mut inputs = cluster(3, &["a", "b", "c"]);
+        inputs.silent_servers.insert(ServerId(1));
+        assert_eq!(tolerated(&inputs), (HealthLevel::Degraded, 1, 1));
+        (inputs.redundancy.weakest.machines, inputs.directory.working, inputs.directory.failed) =
+            (2, 2, vec![(3, None)]);
+        assert_eq!(tolerated(&inputs), (HealthLevel::Degraded, 0, 0));
     }
 
     #[test]
     fn the_level_follows_the_measurement_although_nothing_is_queued() {
-        let mut facts = cluster(2, &["a", "b"]);
-        facts.redundancy.written_off.files = 3;
-        assert_eq!(assess(&facts).level, HealthLevel::Healthy);
-        assert_eq!(assess(&facts).summary, "every file has 2 copies, except 3 written off as lost");
-        facts.redundancy.by_copies[1].files = 1;
-        assert_eq!(assess(&facts).level, HealthLevel::Degraded);
-        facts.redundancy.by_copies[0].files = 1;
-        assert_eq!(assess(&facts).level, HealthLevel::Unavailable);
+        let mut inputs = cluster(2, &["a", "b"]);
+        inputs.redundancy.written_off.files = 3;
+        assert_eq!(assess(&inputs).level, HealthLevel::Healthy);
+        assert_eq!(assess(&inputs).summary, "every file has 2 copies, except 3 written off as lost");
+        inputs.redundancy.by_copies[1].files = 1;
+        assert_eq!(assess(&inputs).level, HealthLevel::Degraded);
+        inputs.redundancy.by_copies[0].files = 1;
+        assert_eq!(assess(&inputs).level, HealthLevel::Unavailable);
     }
 
     #[test]
     fn a_node_that_has_not_measured_promises_nothing() {
-        let facts = Facts { redundancy: RedundancyReport::default(), ..cluster(2, &["a", "b", "c"]) };
-        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 1, 0));
+        let inputs = HealthInputs { redundancy: RedundancyReport::default(), ..cluster(2, &["a", "b", "c"]) };
+        assert_eq!(tolerated(&inputs), (HealthLevel::Degraded, 1, 0));
     }
 
     #[test]
     fn faulty_nodes_with_a_leader_are_not_reported_as_a_lost_quorum() {
-        let mut facts = cluster(2, &["a", "b"]);
-        facts.directory.working = 1;
-        facts.directory.failed = [1, 2].map(|id| (id, Some("checksum error".to_owned()))).into();
-        assert_eq!(tolerated(&facts), (HealthLevel::Degraded, 0, 1));
-        assert_eq!(assess(&facts).actions[0], "node 1: checksum error");
+        let mut inputs = cluster(2, &["a", "b"]);
+        inputs.directory.working = 1;
+        inputs.directory.failed = [1, 2].map(|id| (id, Some("checksum error".to_owned()))).into();
+        assert_eq!(tolerated(&inputs), (HealthLevel::Degraded, 0, 1));
+        assert_eq!(assess(&inputs).actions[0], "node 1: checksum error");
     }
 
     #[test]
     fn a_node_without_a_leader_promises_nothing() {
-        let mut facts = cluster(2, &["a", "b"]);
-        (facts.directory.has_leader, facts.directory.is_current) = (false, false);
-        assert_eq!(tolerated(&facts), (HealthLevel::Unavailable, 0, 0));
-        assert!(assess(&facts).stale);
+        let mut inputs = cluster(2, &["a", "b"]);
+        (inputs.directory.has_leader, inputs.directory.is_current) = (false, false);
+        assert_eq!(tolerated(&inputs), (HealthLevel::Unavailable, 0, 0));
+        assert!(assess(&inputs).stale);
     }
 }

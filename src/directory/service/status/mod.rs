@@ -1,8 +1,8 @@
 //! Status reports of a running cluster, as the types of `ringmaster_protocol::api`.
 
+mod blockers;
 mod cluster;
 mod health;
-mod orders;
 mod release;
 mod replication;
 mod ring;

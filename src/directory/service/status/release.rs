@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use crate::error::ApiResult;
-use crate::node::Node;
-use crate::repair::deletion::Deletion;
+use crate::node::DirectoryNode;
+use crate::repair::deletion::DeletionIntent;
 use ringmaster_consensus::QueryKind;
 use ringmaster_domain::{ServerId, query};
 
@@ -24,15 +24,15 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long status reports repeat a blocker without checking it again.
 const BLOCKER_LIFETIME: Duration = Duration::from_secs(1);
 
-impl Node {
-    /// [`Self::release_blockers`] at a bounded cost, for a report that any user can request. Only blockers are remembered, so
-    /// a server may be reported as drained a little late, but never without a new confirmation.
+impl DirectoryNode {
+    /// [`Self::release_blockers`] at a bounded cost, for a report that any user can request. Only blockers are
+    /// remembered, so a server may be reported as drained a little late, but never without a new confirmation.
     pub(super) async fn reported_blockers(&self, empty: Vec<ServerId>) -> ApiResult<BTreeMap<ServerId, &'static str>> {
         let (mut blockers, mut unknown) = (BTreeMap::new(), Vec::new());
         for id in empty {
             let known = self.recent_blockers.lock().get(&id).copied();
-            if let Some((_, why)) = known.filter(|(since, _)| since.elapsed() < BLOCKER_LIFETIME) {
-                blockers.insert(id, why);
+            if let Some((_, reason)) = known.filter(|(since, _)| since.elapsed() < BLOCKER_LIFETIME) {
+                blockers.insert(id, reason);
             } else {
                 unknown.push(id);
             }
@@ -43,9 +43,9 @@ impl Node {
         };
         let mut recent = self.recent_blockers.lock();
         recent.retain(|_, (since, _)| since.elapsed() < BLOCKER_LIFETIME);
-        for (id, why) in found {
-            recent.insert(id, (Instant::now(), why));
-            blockers.insert(id, why);
+        for (id, reason) in found {
+            recent.insert(id, (Instant::now(), reason));
+            blockers.insert(id, reason);
         }
         Ok(blockers)
     }
@@ -71,7 +71,7 @@ impl Node {
         let (mut blockers, unneeded) = reading.await?;
         let server_ids = unneeded.iter().map(|id| id.0).collect();
         if !unneeded.is_empty()
-            && let Err(error) = self.confirm_deletion(Deletion::Servers { server_ids }).await
+            && let Err(error) = self.confirm_deletion(DeletionIntent::Servers { server_ids }).await
         {
             tracing::debug!(%error, "cannot release an empty file server");
             blockers.extend(unneeded.into_iter().map(|id| (id, UNCONFIRMED)));

@@ -4,38 +4,43 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::blob::{Blob, BlobWriter, NoRoom};
+use super::blob::{BlobWriter, FullServers, WrittenBlob};
 use super::errors::servers_changed;
 use crate::error::{ApiError, ApiResult};
 use crate::health::monitor::address;
-use crate::hooks::RarePath;
-use crate::transfer::upload::{Uploaded, restore_copies};
+use crate::hooks::DirectoryRarePath;
+use crate::transfer::upload::{UploadedBlob, restore_copies};
 use ringmaster_client::blobs::{BlobError, ServerAddress, StoredCopy};
-use ringmaster_domain::query::{self, Ring};
+use ringmaster_domain::query::{self, RingSnapshot};
 use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{ClusterTime, ServerId};
 use ringmaster_protocol::problem::Code;
 
 /// How often to check whether an unresponsive server has returned or was declared down.
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl BlobWriter<'_> {
     /// Returns the uploaded copies, plus replacements for the lost ones. These are copied server to server, to the ring
     /// successors of the first survivor.
-    pub(super) async fn whole(&self, uploaded: &Uploaded, wanted: usize, no_room: &mut NoRoom) -> Vec<StoredCopy> {
+    pub(super) async fn replace_lost_copies(
+        &self,
+        uploaded: &UploadedBlob,
+        wanted: usize,
+        full_servers: &mut FullServers,
+    ) -> Vec<StoredCopy> {
         let mut copies = uploaded.copies.clone();
         if copies.len() >= wanted {
             return copies;
         }
         let holders: Vec<ServerId> = copies.iter().map(|copy| copy.server_id).collect();
-        let barred: Vec<ServerId> = uploaded.lost.iter().chain(&*no_room).copied().collect();
-        match self.node.substitutes(&holders, &barred).await {
+        let excluded: Vec<ServerId> = uploaded.lost.iter().chain(&*full_servers).copied().collect();
+        match self.node.substitutes(&holders, &excluded).await {
             Ok(candidates) => {
                 let candidates = self.node.fresh_copies(&candidates);
                 let restored = restore_copies(&self.node.blobs, uploaded, candidates, wanted - copies.len()).await;
-                restored.failures.iter().for_each(|failure| self.note(failure, no_room));
+                restored.failures.iter().for_each(|failure| self.record_error(failure, full_servers));
                 if !restored.copies.is_empty() {
-                    RarePath::UploadCopyReplaced.reached();
+                    DirectoryRarePath::UploadCopyReplaced.reached();
                 }
                 copies.extend(restored.copies);
             }
@@ -55,32 +60,34 @@ impl BlobWriter<'_> {
     ///
     /// # Errors
     /// When no copy is left, space or machines are lacking, or the deadline passes.
-    pub(super) async fn mended(
+    pub(super) async fn repair_copies(
         &self,
-        blob: &Blob,
+        blob: &WrittenBlob,
         mut copies: Vec<StoredCopy>,
-        no_room: &mut NoRoom,
-        until: Instant,
+        full_servers: &mut FullServers,
+        deadline: Instant,
     ) -> ApiResult<(Vec<StoredCopy>, ClusterTime)> {
         let mut ring = self.node.handle().read(|store| query::ring(store)).await?;
         let mut waited = false;
         loop {
             let seen_at = self.node.handle().cluster_time();
-            copies = self.renewed(blob, copies, no_room, &ring).await?;
-            match Lack::of(&copies, &ring, no_room) {
+            copies = self.renew_receipts(blob, copies, full_servers, &ring).await?;
+            match CopyShortfall::of(&copies, &ring, full_servers) {
                 None => return Ok((copies, seen_at)),
-                Some(Lack::Room) => return Err(self.node.explain_min_copies(self.node.no_room().await).await),
-                Some(Lack::Machines) => {
+                Some(CopyShortfall::NoSpace) => {
+                    return Err(self.node.explain_min_copies(self.node.storage_full_error().await).await);
+                }
+                Some(CopyShortfall::TooFewMachines) => {
                     let detail =
                         "the file reached fewer machines than min_copies requires, and nothing was stored: try again";
                     return Err(self.node.explain_min_copies(ApiError::new(Code::NoFileServer, detail)).await);
                 }
-                Some(Lack::Verdict) if Instant::now() >= until => {
+                Some(CopyShortfall::UnresponsiveServer) if Instant::now() >= deadline => {
                     return Err(
                         servers_changed().because("a file server was neither reached nor declared down in time")
                     );
                 }
-                Some(Lack::Verdict) => {}
+                Some(CopyShortfall::UnresponsiveServer) => {}
             }
             if !waited {
                 waited = true;
@@ -91,7 +98,7 @@ impl BlobWriter<'_> {
                 );
             }
             self.node.servers.wake();
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             // The local state suffices: lag only prolongs the wait.
             ring = self.node.handle().read_local(|store| query::ring(store)).await?;
         }
@@ -99,12 +106,12 @@ impl BlobWriter<'_> {
 
     /// Fresh receipts for the surviving copies, plus new copies up to the number now required, since a server may have
     /// joined after placement.
-    async fn renewed(
+    async fn renew_receipts(
         &self,
-        blob: &Blob,
+        blob: &WrittenBlob,
         copies: Vec<StoredCopy>,
-        no_room: &mut NoRoom,
-        ring: &Ring,
+        full_servers: &mut FullServers,
+        ring: &RingSnapshot,
     ) -> ApiResult<Vec<StoredCopy>> {
         let (mut held, mut servers) = (Vec::new(), Vec::new());
         for copy in &copies {
@@ -120,7 +127,7 @@ impl BlobWriter<'_> {
                     servers.push(at);
                 }
                 Ok(_) => {}
-                Err(error) => self.note(&error, no_room),
+                Err(error) => self.record_error(&error, full_servers),
             }
         }
         if held.is_empty() {
@@ -134,22 +141,23 @@ impl BlobWriter<'_> {
         };
         let drained = held.iter().filter(|copy| is_drained(copy)).count();
         if drained > 0 {
-            RarePath::WriteAvoidedDrainedServer.reached();
+            DirectoryRarePath::WriteAvoidedDrainedServer.reached();
         }
         let wanted = usize::try_from(ring.copies).unwrap_or(usize::MAX).saturating_add(drained);
         let (blob_id, size, sha256) = (blob.blob_id, blob.size, blob.sha256);
-        let uploaded = Uploaded { blob_id, size, sha256, copies: held, servers, lost, causes: Vec::new(), whole: None };
-        let mut copies = self.whole(&uploaded, wanted, no_room).await;
+        let uploaded =
+            UploadedBlob { blob_id, size, sha256, copies: held, servers, lost, causes: Vec::new(), whole: None };
+        let mut copies = self.replace_lost_copies(&uploaded, wanted, full_servers).await;
         copies.retain(|copy| !is_drained(copy));
         if copies.is_empty() { Err(no_copy_left()) } else { Ok(copies) }
     }
 
     /// Records a failed call in `full_servers` and in the server's health.
-    pub(super) fn note(&self, error: &BlobError, no_room: &mut NoRoom) {
+    pub(super) fn record_error(&self, error: &BlobError, full_servers: &mut FullServers) {
         if let BlobError::Full { server_id } = error {
-            no_room.insert(*server_id);
+            full_servers.insert(*server_id);
         }
-        self.node.note_blob_error(error);
+        self.node.record_blob_error(error);
     }
 }
 
@@ -160,19 +168,19 @@ fn no_copy_left() -> ApiError {
 
 /// Why a write has too few copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lack {
+enum CopyShortfall {
     /// A server that should take a copy does not respond, but is not declared down.
-    Verdict,
+    UnresponsiveServer,
     /// Every server that could take a copy is full.
-    Room,
+    NoSpace,
     /// The copies are on fewer machines than `min_copies` requires, and waiting cannot change that.
-    Machines,
+    TooFewMachines,
 }
 
-impl Lack {
+impl CopyShortfall {
     /// `apply` counts the same way: as many copies as the policy asks for, or as there are servers that take files,
     /// on at least `min_copies` machines.
-    fn of(copies: &[StoredCopy], ring: &Ring, no_room: &NoRoom) -> Option<Self> {
+    fn of(copies: &[StoredCopy], ring: &RingSnapshot, full_servers: &FullServers) -> Option<Self> {
         let eligible = ring.servers.iter().filter(|server| server.is_eligible());
         let wanted = usize::try_from(ring.copies).unwrap_or(usize::MAX);
         let holds = |id: ServerId| copies.iter().any(|copy| copy.server_id == id);
@@ -181,18 +189,18 @@ impl Lack {
         };
         if !reaches(&|_| false) {
             return Some(if copies.len() >= wanted || !reaches(&|server| server.state == ServerState::Up) {
-                Self::Machines
-            } else if reaches(&|server| server.is_eligible() && !no_room.contains(&server.server_id)) {
-                Self::Verdict
+                Self::TooFewMachines
+            } else if reaches(&|server| server.is_eligible() && !full_servers.contains(&server.server_id)) {
+                Self::UnresponsiveServer
             } else {
-                Self::Room
+                Self::NoSpace
             });
         }
         if copies.len() >= eligible.clone().count().min(wanted) {
             return None;
         }
         let mut others = eligible.map(|server| server.server_id).filter(|id| !holds(*id));
-        Some(if others.all(|id| no_room.contains(&id)) { Self::Room } else { Self::Verdict })
+        Some(if others.all(|id| full_servers.contains(&id)) { Self::NoSpace } else { Self::UnresponsiveServer })
     }
 }
 
@@ -202,14 +210,18 @@ mod tests {
     use ringmaster_domain::{ClusterId, CopyId, Epoch, ServerUuid, Sha256};
 
     /// Servers 1 and 2 share a machine, and server 3 has its own. Files need two copies on two machines.
-    fn lack(holders: &[u64], no_room: &[u64], change_third: impl FnOnce(&mut Server)) -> Option<Lack> {
+    fn shortfall(
+        holders: &[u64],
+        full_servers: &[u64],
+        change_third: impl FnOnce(&mut Server),
+    ) -> Option<CopyShortfall> {
         let server = |(id, machine): (u64, &str)| Server {
             named_machine: machine.to_owned(),
             ..Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))
         };
         let mut servers = [(1, "a"), (2, "a"), (3, "b")].map(server).to_vec();
         change_third(&mut servers[2]);
-        let ring = Ring { copies: 2, required_machines: 2, order: Vec::new(), servers };
+        let ring = RingSnapshot { copies: 2, required_machines: 2, order: Vec::new(), servers };
         let copy = |id: &u64| StoredCopy {
             cluster_id: ClusterId(1),
             server_id: ServerId(*id),
@@ -218,16 +230,20 @@ mod tests {
             size: 1,
             sha256: Sha256([0; 32]),
         };
-        Lack::of(&holders.iter().map(copy).collect::<Vec<_>>(), &ring, &no_room.iter().copied().map(ServerId).collect())
+        CopyShortfall::of(
+            &holders.iter().map(copy).collect::<Vec<_>>(),
+            &ring,
+            &full_servers.iter().copied().map(ServerId).collect(),
+        )
     }
 
     #[test]
     fn a_write_below_min_copies_waits_only_while_another_machine_may_still_take_a_copy() {
-        assert_eq!(lack(&[1, 3], &[], |_| ()), None);
-        assert_eq!(lack(&[1], &[], |_| ()), Some(Lack::Verdict));
-        assert_eq!(lack(&[1], &[3], |_| ()), Some(Lack::Room));
-        assert_eq!(lack(&[1], &[], |third| third.full = true), Some(Lack::Room));
-        assert_eq!(lack(&[1], &[], |third| third.state = ServerState::Down), Some(Lack::Machines));
-        assert_eq!(lack(&[1, 2], &[], |_| ()), Some(Lack::Machines));
+        assert_eq!(shortfall(&[1, 3], &[], |_| ()), None);
+        assert_eq!(shortfall(&[1], &[], |_| ()), Some(CopyShortfall::UnresponsiveServer));
+        assert_eq!(shortfall(&[1], &[3], |_| ()), Some(CopyShortfall::NoSpace));
+        assert_eq!(shortfall(&[1], &[], |third| third.full = true), Some(CopyShortfall::NoSpace));
+        assert_eq!(shortfall(&[1], &[], |third| third.state = ServerState::Down), Some(CopyShortfall::TooFewMachines));
+        assert_eq!(shortfall(&[1, 2], &[], |_| ()), Some(CopyShortfall::TooFewMachines));
     }
 }

@@ -23,11 +23,11 @@ pub(crate) fn too_large(max_bytes: u64) -> ApiError {
 }
 
 /// A body of undeclared length exceeded the remaining quota.
-pub(crate) fn over_quota(room: u64) -> ApiError {
+pub(crate) fn over_quota(quota_left: u64) -> ApiError {
     ApiError::new(
         Code::QuotaExceeded,
         format!(
-            "the owner's quota has only {room} bytes left, and nothing was stored: delete files permanently (old \
+            "the owner's quota has only {quota_left} bytes left, and nothing was stored: delete files permanently (old \
              versions and the trash count), or ask an admin for a larger quota"
         ),
     )
@@ -72,7 +72,7 @@ mod tests {
     use crate::transfer::retry::hash_only;
 
     #[test]
-    fn a_node_that_ends_in_the_middle_of_a_body_does_not_blame_its_sender() {
+    fn shutdown_during_a_body_returns_503() {
         let ended = tokio::runtime::Runtime::new().expect("a runtime").handle().clone();
         let body = stream::iter([Ok::<_, String>(Bytes::from(vec![0; 1 << 20]))]);
         let error = ended.block_on(hash_only(body, u64::MAX)).expect_err("no thread hashes it");

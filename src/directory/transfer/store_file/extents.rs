@@ -14,42 +14,42 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Last;
-use super::blob::{BlobWriter, Brought};
+use super::CommitFields;
+use super::blob::{BlobWriter, UncommittedBlob};
 use crate::error::{ApiError, ApiResult};
 use crate::hooks::tuned_count;
-use crate::node::App;
-use crate::service::caller::Actor;
+use crate::node::SharedNode;
+use crate::service::caller::CommandActor;
 use crate::transfer::digest::HashState;
-use ringmaster_consensus::Handle;
-use ringmaster_domain::attributes::Attributes;
+use ringmaster_consensus::ConsensusHandle;
+use ringmaster_domain::attributes::VersionAttributes;
 use ringmaster_domain::plan::ClusterView;
 use ringmaster_domain::query::{self, UploadStat};
-use ringmaster_domain::terms::{NewExtent, Purpose};
+use ringmaster_domain::terms::{NewExtent, UploadPurpose};
 use ringmaster_domain::{ContentId, Fault, Outcome, ReadStore, RejectionKind, Sha256, UserId, command};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
 /// The most attempts when file servers change between the check and `FinishUpload`.
-const LOOKS: u32 = 10;
+const MAX_FINISH_ATTEMPTS: u32 = 10;
 /// This many attempts wait for under-replicated extents; later ones leave them pending repair.
-const PATIENT_LOOKS: u32 = 3;
+const WAITING_ATTEMPTS: u32 = 3;
 /// The longest wait for repairs in one attempt.
-const PATIENCE: Duration = Duration::from_secs(10);
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const REPAIR_WAIT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Extents checked per read.
 const PAGE: usize = 256;
 
-pub(crate) struct Begin {
+pub(crate) struct BeginUploadParams {
     pub(crate) upload_id: ContentId,
     pub(crate) content_type: String,
-    pub(crate) attributes: Option<Box<Attributes>>,
+    pub(crate) attributes: Option<Box<VersionAttributes>>,
     pub(crate) length: Option<u64>,
     pub(crate) idle_ms: u64,
-    pub(crate) purpose: Purpose,
+    pub(crate) purpose: UploadPurpose,
 }
 
-impl Begin {
+impl BeginUploadParams {
     pub(crate) fn command(self, user: UserId) -> command::BeginUpload {
         let Self { upload_id, content_type, attributes, length, idle_ms, purpose } = self;
         let hash = HashState::start().0;
@@ -57,18 +57,22 @@ impl Begin {
     }
 }
 
-/// Begins the upload of a single request, or finds the one of that id. It needs no operation: it has no visible effect, and
-/// its `FinishUpload` carries the request's.
-pub(super) async fn begin_upload(node: &App, actor: &Actor, begin: Begin) -> ApiResult<UploadStat> {
+/// Begins the upload of a single request, or finds the one of that id. It needs no operation: it has no visible effect,
+/// and its `FinishUpload` carries the request's.
+pub(super) async fn begin_upload(
+    node: &SharedNode,
+    actor: &CommandActor,
+    begin: BeginUploadParams,
+) -> ApiResult<UploadStat> {
     let (user, upload_id) = (actor.user, begin.upload_id);
     node.propose(actor.proposal(None, begin.command(user))).await?;
     Ok(node.handle().read(move |store| query::upload(store, user, upload_id)).await??)
 }
 
 /// An open upload to which this node appends extents.
-pub(crate) struct Sending {
-    node: App,
-    actor: Actor,
+pub(crate) struct ExtentUpload {
+    node: SharedNode,
+    actor: CommandActor,
     upload_id: ContentId,
     /// The total size of the committed extents.
     size: u64,
@@ -77,12 +81,12 @@ pub(crate) struct Sending {
     hash: HashState,
     /// The file's total size, if the next entry must record it.
     length: Option<u64>,
-    guard: Option<GiveUp>,
+    guard: Option<AbortUploadGuard>,
 }
 
-impl Sending {
+impl ExtentUpload {
     /// Resumes from the upload's stored state.
-    pub(crate) fn of(node: &App, actor: Actor, found: &UploadStat) -> Self {
+    pub(crate) fn of(node: &SharedNode, actor: CommandActor, found: &UploadStat) -> Self {
         Self {
             node: node.clone(),
             actor: actor.for_commit(),
@@ -96,14 +100,17 @@ impl Sending {
     }
 
     /// Sets the file's total size.
-    pub(crate) const fn tell_length(&mut self, length: u64) {
+    pub(crate) const fn set_length(&mut self, length: u64) {
         self.length = Some(length);
     }
 
     /// Aborts the upload when this is dropped, unless it was finished.
-    pub(crate) fn give_up_when_dropped(&mut self) {
-        self.guard =
-            Some(GiveUp { handle: self.node.handle().clone(), user: self.actor.user, upload_id: self.upload_id });
+    pub(crate) fn abort_on_drop(&mut self) {
+        self.guard = Some(AbortUploadGuard {
+            handle: self.node.handle().clone(),
+            user: self.actor.user,
+            upload_id: self.upload_id,
+        });
     }
 
     /// The next byte to be sent.
@@ -126,31 +133,33 @@ impl Sending {
     }
 
     /// Commits the next extent, which includes the previous tail. `tail` is the data received after it.
-    pub(crate) async fn add(&mut self, brought: Brought, tail: Vec<u8>) -> ApiResult<()> {
-        let hash = brought.whole.clone().unwrap_or_else(|| self.hash.clone());
-        let size = brought.blob.size;
+    pub(crate) async fn add(&mut self, uncommitted: UncommittedBlob, tail: Vec<u8>) -> ApiResult<()> {
+        let hash = uncommitted.file_hash.clone().unwrap_or_else(|| self.hash.clone());
+        let size = uncommitted.blob.size;
         let writer = BlobWriter { node: &self.node };
-        let (actor, upload_id, at, had, length) = (&self.actor, self.upload_id, self.size, self.tail, self.length);
-        let left = tail.len() as u64;
+        let (actor, upload_id, at, previous_tail, length) =
+            (&self.actor, self.upload_id, self.size, self.tail, self.length);
+        let tail_length = tail.len() as u64;
         writer
-            .commit(brought, |blob, receipts| {
+            .commit(uncommitted, |blob, receipts| {
                 let (blob_id, size, sha256) = (blob.blob_id, blob.size, blob.sha256);
                 let extents = vec![NewExtent { blob_id, size, sha256, receipts }];
                 let (hash, tail) = (hash.0.clone(), tail.clone());
                 let user = actor.user;
-                let command = command::AddExtents { user, upload_id, at, had, extents, hash, tail, length };
+                let command =
+                    command::AddExtents { user, upload_id, at, had: previous_tail, extents, hash, tail, length };
                 actor.proposal(None, command)
             })
             .await?;
         self.size += size;
-        self.tail = left;
+        self.tail = tail_length;
         self.hash = hash;
         Ok(())
     }
 
     /// Stores data that is too short for an extent. `tail` includes the previous tail.
     pub(crate) async fn keep_tail(&mut self, tail: Vec<u8>) -> ApiResult<()> {
-        let left = tail.len() as u64;
+        let tail_length = tail.len() as u64;
         let command = command::AddExtents {
             user: self.actor.user,
             upload_id: self.upload_id,
@@ -162,7 +171,7 @@ impl Sending {
             length: self.length,
         };
         self.node.propose(self.actor.proposal(None, command)).await?;
-        self.tail = left;
+        self.tail = tail_length;
         Ok(())
     }
 
@@ -171,23 +180,27 @@ impl Sending {
     /// # Errors
     /// When an extent has no valid copy, or is on fewer machines than `min_copies`. The upload is kept, and can be
     /// finished when a file server is back.
-    pub(crate) async fn finish(&self, purpose: Option<Purpose>, last: Last) -> ApiResult<Outcome> {
-        let of = (self.size, Some(self.digest()?));
-        finish_content(&self.node, &self.actor, self.upload_id, of, purpose, last).await
+    pub(crate) async fn finish(
+        &self,
+        purpose: Option<UploadPurpose>,
+        commit_fields: CommitFields,
+    ) -> ApiResult<Outcome> {
+        let size_and_digest = (self.size, Some(self.digest()?));
+        finish_content(&self.node, &self.actor, self.upload_id, size_and_digest, purpose, commit_fields).await
     }
 }
 
 /// Commits an upload as a file of `size` bytes. `sha256` is known only if the data arrived in order.
 pub(super) async fn finish_content(
-    node: &App,
-    actor: &Actor,
+    node: &SharedNode,
+    actor: &CommandActor,
     upload_id: ContentId,
     (size, sha256): (u64, Option<Sha256>),
-    purpose: Option<Purpose>,
-    Last { operation, attributes }: Last,
+    purpose: Option<UploadPurpose>,
+    CommitFields { operation, attributes }: CommitFields,
 ) -> ApiResult<Outcome> {
-    for round in 0..LOOKS {
-        let losses = look(node, upload_id, round < PATIENT_LOOKS).await?;
+    for round in 0..MAX_FINISH_ATTEMPTS {
+        let losses = check_extents(node, upload_id, round < WAITING_ATTEMPTS).await?;
         let (purpose, attributes) = (purpose.clone(), attributes.clone());
         let user = actor.user;
         let command = command::FinishUpload { user, upload_id, size, sha256, losses, purpose, attributes };
@@ -201,32 +214,32 @@ pub(super) async fn finish_content(
 }
 
 /// Checks that every extent has valid copies, optionally waiting for repairs. Returns the loss counter as of the check.
-async fn look(node: &App, id: ContentId, patient: bool) -> ApiResult<u64> {
-    let until = Instant::now() + PATIENCE;
+async fn check_extents(node: &SharedNode, id: ContentId, wait_for_repair: bool) -> ApiResult<u64> {
+    let deadline = Instant::now() + REPAIR_WAIT;
     loop {
         let losses = node.handle().read(move |store| query::losses(store)).await?;
-        let (mut from, mut short, mut below_minimum) = (0, false, false);
+        let (mut from, mut under_replicated, mut below_minimum) = (0, false, false);
         loop {
-            let (patience, now) = (node.settings.patience, node.handle().cluster_time());
+            let (grace_periods, now) = (node.settings.grace_periods, node.handle().cluster_time());
             let reading = node.handle().read_local(move |store| {
-                let scene = ClusterView::read(store, |_| BTreeSet::new())?.waiting(patience, now);
-                Page::read(store, &scene, id, from)
+                let view = ClusterView::read(store, |_| BTreeSet::new())?.waiting(grace_periods, now);
+                ExtentCheckPage::read(store, &view, id, from)
             });
             let page = reading.await?;
             if let Some(offset) = page.lost {
                 return Err(lost(offset));
             }
-            short |= page.short;
+            under_replicated |= page.under_replicated;
             below_minimum |= page.below_minimum;
             match page.next {
                 Some(next) => from = next,
                 None => break,
             }
         }
-        if !(short || below_minimum) || !patient || Instant::now() >= until {
+        if !(under_replicated || below_minimum) || !wait_for_repair || Instant::now() >= deadline {
             return if below_minimum { Err(node.explain_min_copies(too_few_machines()).await) } else { Ok(losses) };
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -249,44 +262,44 @@ fn too_few_machines() -> ApiError {
 }
 
 /// The result of checking one page of extents.
-struct Page {
+struct ExtentCheckPage {
     /// The offset of the first extent without a valid copy.
     lost: Option<u64>,
     /// An extent has fewer copies than possible, and none is expected back soon.
-    short: bool,
+    under_replicated: bool,
     /// An extent's valid copies are on fewer machines than `min_copies` requires.
     below_minimum: bool,
     next: Option<u64>,
 }
 
-impl Page {
-    fn read(store: &dyn ReadStore, scene: &ClusterView, id: ContentId, from: u64) -> Result<Self, Fault> {
+impl ExtentCheckPage {
+    fn read(store: &dyn ReadStore, view: &ClusterView, id: ContentId, from: u64) -> Result<Self, Fault> {
         let page = tuned_count("page of an upload's extents", PAGE, 1..=8);
         let found = query::extents(store, id, from, page)?;
         let next = found.last().filter(|_| found.len() == page);
         Ok(Self {
             lost: found.iter().find(|at| at.counted.is_empty()).map(|at| at.offset),
-            short: found.iter().any(|at| scene.is_short(&at.extent)),
-            below_minimum: found.iter().any(|at| !scene.redundancy().meets_minimum(&at.extent)),
-            next: next.map(|last| last.offset.saturating_add(last.extent.size)),
+            under_replicated: found.iter().any(|at| view.is_short(&at.extent)),
+            below_minimum: found.iter().any(|at| !view.redundancy().meets_minimum(&at.extent)),
+            next: next.map(|commit_fields| commit_fields.offset.saturating_add(commit_fields.extent.size)),
         })
     }
 }
 
 /// Aborts an unfinished upload when its request ends. The node proposes this on its own behalf, because the request's
 /// session or key may have ended.
-struct GiveUp {
-    handle: Handle,
+struct AbortUploadGuard {
+    handle: ConsensusHandle,
     user: UserId,
     upload_id: ContentId,
 }
 
-impl Drop for GiveUp {
+impl Drop for AbortUploadGuard {
     fn drop(&mut self) {
         let (handle, user, upload_id) = (self.handle.clone(), self.user, self.upload_id);
         task::spawn(async move {
             let command = command::EndUpload { user, upload_id };
-            if let Err(error) = handle.propose(Actor::NODE.proposal(None, command)).await {
+            if let Err(error) = handle.propose(CommandActor::NODE.proposal(None, command)).await {
                 tracing::debug!(%upload_id, %error, "cannot cancel an upload; it expires automatically");
             }
         });

@@ -2,8 +2,8 @@
 //! becomes a file.
 //!
 //! ```text
-//! BeginParts → (PutPart, or an upload of its own for a large one)… → judge the list → CompleteParts → AddPieces…
-//!                                                                      ↑ a part came │  → look as `extents` does → FinishUpload
+//! BeginParts → (PutPart, or an upload of its own for a large one)… → check the list → CompleteParts → AddPieces…
+//!                                                                      ↑ a new part  │  → check copies → FinishUpload
 //! ```
 //!
 //! Two nodes may complete an upload with the same list concurrently, and the leader may change midway. Every command is
@@ -13,27 +13,27 @@ use parking_lot::Mutex;
 
 use super::errors::{over_quota, servers_changed, too_large};
 use super::extents::finish_content;
-use super::{Incoming, Last, StoreFile, Verify};
+use super::{CommitFields, DigestVerifier, FileWriteTask, IncomingFileSpec};
 use crate::error::{ApiError, ApiResult};
 use crate::hooks::tuned_count;
-use crate::node::App;
-use crate::service::caller::Actor;
+use crate::node::SharedNode;
+use crate::service::caller::CommandActor;
 use crate::transfer::upload::UploadBody;
 use ringmaster_consensus::QueryKind;
-use ringmaster_domain::attributes::Attributes;
-use ringmaster_domain::query::{self, Judged};
+use ringmaster_domain::attributes::VersionAttributes;
+use ringmaster_domain::query::{self, ValidatedPartList};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::PartDigest;
-use ringmaster_domain::terms::{MAX_PIECES_ADDED, Operation, Purpose};
+use ringmaster_domain::terms::{MAX_PIECES_ADDED, Operation, UploadPurpose};
 use ringmaster_domain::{Command, ContentId, Outcome, Rejection, RejectionKind, Sha256, command};
-use ringmaster_platform::hashing::Hasher;
+use ringmaster_platform::hashing::Sha256Hasher;
 use ringmaster_protocol::problem::Code;
 
 /// The most validations of a list, when parts arrive meanwhile or another request completes the upload.
-const ROUNDS: u32 = 10;
+const MAX_ATTEMPTS: u32 = 10;
 
 /// A part's number and digest, as the client lists them.
-pub(crate) type Listed = (u32, PartDigest);
+pub(crate) type ListedPart = (u32, PartDigest);
 
 /// A part that was stored.
 #[derive(Clone, Copy, Debug)]
@@ -43,56 +43,56 @@ pub struct StoredPart {
 }
 
 /// The identity of a part, and its declared properties.
-pub(crate) struct NewPart {
+pub(crate) struct PartSpec {
     pub upload_id: ContentId,
     pub number: u32,
     pub length: Option<u64>,
     pub digest: Option<Sha256>,
     /// The user's remaining quota in bytes, from `precheck_part`.
-    pub(crate) room: u64,
-    pub(crate) verify: Option<Verify>,
+    pub(crate) quota_left: u64,
+    pub(crate) verify: Option<DigestVerifier>,
 }
 
 /// Stores a part, replacing any part of the same number. `attributes` supplies its digests after the last byte. If the
 /// outcome is unknown, send the part again.
 pub(crate) async fn put_part(
-    node: &App,
-    actor: Actor,
-    part: NewPart,
-    said: impl Fn() -> Option<Box<Attributes>> + Send + Sync,
+    node: &SharedNode,
+    actor: CommandActor,
+    part: PartSpec,
+    attributes: impl Fn() -> Option<Box<VersionAttributes>> + Send + Sync,
     body: UploadBody<'_>,
 ) -> ApiResult<StoredPart> {
-    let NewPart { upload_id, number, length, digest, room, verify } = part;
+    let PartSpec { upload_id, number, length, digest, quota_left, verify } = part;
     let max_bytes = node.settings.max_file_bytes;
     if length.is_some_and(|length| length > max_bytes) {
         return Err(too_large(max_bytes));
     }
-    let incoming = Incoming {
+    let incoming = IncomingFileSpec {
         length,
-        at_most: length,
-        max_bytes: max_bytes.min(room),
+        size_hint: length,
+        max_bytes: max_bytes.min(quota_left),
         // The content type belongs to the upload, not to its parts.
         content_type: String::new(),
         digest,
         verify,
     };
-    let told = Mutex::new(None);
-    let tell = |size: u64, sha256: &Sha256| {
-        *told.lock() = Some(StoredPart { size, sha256: *sha256 });
-        Last { operation: None, attributes: said() }
+    let summary = Mutex::new(None);
+    let on_complete = |size: u64, sha256: &Sha256| {
+        *summary.lock() = Some(StoredPart { size, sha256: *sha256 });
+        CommitFields { operation: None, attributes: attributes() }
     };
-    let purpose = Purpose::Part { upload_id, number };
-    let stored = StoreFile { node, actor, purpose, content_id: None }.run(incoming, body, &tell).await;
+    let purpose = UploadPurpose::Part { upload_id, number };
+    let stored = FileWriteTask { node, actor, purpose, content_id: None }.run(incoming, body, &on_complete).await;
     match stored {
-        Err(error) if error.code == Code::TooLarge && room < max_bytes => Err(over_quota(room)),
+        Err(error) if error.code == Code::TooLarge && quota_left < max_bytes => Err(over_quota(quota_left)),
         Err(error) => Err(error),
-        Ok(_) => told.into_inner().ok_or_else(|| ApiError::internal("a part was stored without a digest")),
+        Ok(_) => summary.into_inner().ok_or_else(|| ApiError::internal("a part was stored without a digest")),
     }
 }
 
 /// A digest that identifies a list of parts.
-fn digest_of(list: &[Listed]) -> Sha256 {
-    let mut hash = Hasher::new();
+fn digest_of(list: &[ListedPart]) -> Sha256 {
+    let mut hash = Sha256Hasher::new();
     for (number, digest) in list {
         hash.update(number.to_be_bytes());
         match digest {
@@ -114,50 +114,59 @@ fn digest_of(list: &[Listed]) -> Sha256 {
 /// When the list or the target is rejected. The parts are kept, and the list may be changed until one has been
 /// accepted.
 pub(crate) async fn complete_parts(
-    node: &App,
-    actor: Actor,
+    node: &SharedNode,
+    actor: CommandActor,
     upload_id: ContentId,
-    list: Vec<Listed>,
-    attributes: Option<Box<Attributes>>,
-    purpose: Option<Purpose>,
-    last: &(dyn Fn() -> Last + Sync),
+    list: Vec<ListedPart>,
+    attributes: Option<Box<VersionAttributes>>,
+    purpose: Option<UploadPurpose>,
+    commit_fields: &(dyn Fn() -> CommitFields + Sync),
 ) -> ApiResult<Stat> {
-    let completion = Completion { node, actor, upload_id, digest: digest_of(&list), list, attributes, purpose, last };
-    for _ in 0..ROUNDS {
-        if let Some(stat) = completion.round().await? {
+    let completion = MultipartAssembler {
+        node,
+        actor,
+        upload_id,
+        digest: digest_of(&list),
+        list,
+        attributes,
+        purpose,
+        commit_fields,
+    };
+    for _ in 0..MAX_ATTEMPTS {
+        if let Some(stat) = completion.attempt().await? {
             return Ok(stat);
         }
     }
     Err(servers_changed().because("the upload kept changing while its parts were being assembled"))
 }
 
-struct Completion<'a> {
-    node: &'a App,
-    actor: Actor,
+struct MultipartAssembler<'a> {
+    node: &'a SharedNode,
+    actor: CommandActor,
     upload_id: ContentId,
     digest: Sha256,
-    list: Vec<Listed>,
-    attributes: Option<Box<Attributes>>,
-    purpose: Option<Purpose>,
-    last: &'a (dyn Fn() -> Last + Sync),
+    list: Vec<ListedPart>,
+    attributes: Option<Box<VersionAttributes>>,
+    purpose: Option<UploadPurpose>,
+    commit_fields: &'a (dyn Fn() -> CommitFields + Sync),
 }
 
-impl Completion<'_> {
+impl MultipartAssembler<'_> {
     /// `None` if the upload has changed, and another attempt is needed.
-    async fn round(&self) -> ApiResult<Option<Stat>> {
-        let judged = match self.look().await? {
-            Looked::File(stat) => return Ok(Some(*stat)),
-            Looked::Judged(judged) => judged,
+    async fn attempt(&self) -> ApiResult<Option<Stat>> {
+        let validated = match self.read_state().await? {
+            PartListLookup::File(stat) => return Ok(Some(*stat)),
+            PartListLookup::Validated(validated) => validated,
         };
-        let Some(()) = self.mark(&judged).await? else { return Ok(None) };
-        let Some(()) = self.put_together(&judged).await? else { return Ok(None) };
+        let Some(()) = self.accept_list(&validated).await? else { return Ok(None) };
+        let Some(()) = self.add_pieces(&validated).await? else { return Ok(None) };
         match finish_content(
             self.node,
             &self.actor,
             self.upload_id,
-            (judged.size, None),
+            (validated.size, None),
             self.purpose.clone(),
-            (self.last)(),
+            (self.commit_fields)(),
         )
         .await
         {
@@ -170,23 +179,23 @@ impl Completion<'_> {
         }
     }
 
-    async fn look(&self) -> ApiResult<Looked> {
+    async fn read_state(&self) -> ApiResult<PartListLookup> {
         let (user, id, digest, list) = (self.actor.user, self.upload_id, self.digest, self.list.clone());
-        let look = move |store: &dyn ringmaster_domain::ReadStore| {
+        let read_state = move |store: &dyn ringmaster_domain::ReadStore| {
             let done = query::completed(store, user, id, digest)?;
-            Ok((done, query::judge_parts(store, user, id, &list, digest)?))
+            Ok((done, query::validate_parts(store, user, id, &list, digest)?))
         };
-        let (done, judged) = self.node.handle().read_as(QueryKind::Listing, look).await?;
+        let (done, validated) = self.node.handle().read_as(QueryKind::Listing, read_state).await?;
         match done? {
-            Some(stat) => Ok(Looked::File(Box::new(stat))),
-            None => Ok(Looked::Judged(judged?)),
+            Some(stat) => Ok(PartListLookup::File(Box::new(stat))),
+            None => Ok(PartListLookup::Validated(validated?)),
         }
     }
 
     /// Whether the upload no longer exists.
     async fn has_ended(&self) -> ApiResult<bool> {
         let (user, id) = (self.actor.user, self.upload_id);
-        Ok(self.node.handle().read(move |store| query::upload_in_parts(store, user, id)).await?.is_err())
+        Ok(self.node.handle().read(move |store| query::multipart_upload(store, user, id)).await?.is_err())
     }
 
     async fn propose(&self, operation: Option<Operation>, command: Command) -> ApiResult<Result<Outcome, Rejection>> {
@@ -194,19 +203,19 @@ impl Completion<'_> {
     }
 
     /// Proposes `CompleteParts`. `None` if the list must be validated again.
-    async fn mark(&self, judged: &Judged) -> ApiResult<Option<()>> {
+    async fn accept_list(&self, validated: &ValidatedPartList) -> ApiResult<Option<()>> {
         let command = command::CompleteParts {
             user: self.actor.user,
             upload_id: self.upload_id,
-            revision: judged.revision,
+            revision: validated.revision,
             digest: self.digest,
-            pieces: judged.pieces,
-            size: judged.size,
+            pieces: validated.pieces,
+            size: validated.size,
             purpose: self.purpose.clone(),
             attributes: self.attributes.clone(),
         };
         // The command checks locks, and only an operation can carry the request's tokens.
-        let operation = (self.last)().operation.filter(|operation| !operation.shown.is_empty());
+        let operation = (self.commit_fields)().operation.filter(|operation| !operation.shown.is_empty());
         match self.propose(operation, command.into()).await? {
             Ok(_) => Ok(Some(())),
             Err(rejection) if rejection.kind == RejectionKind::StaleState => Ok(None),
@@ -215,15 +224,15 @@ impl Completion<'_> {
     }
 
     /// Adds the parts to the content, in batches. `None` if another request has ended the upload.
-    async fn put_together(&self, judged: &Judged) -> ApiResult<Option<()>> {
-        let mut left = &judged.left[..];
+    async fn add_pieces(&self, validated: &ValidatedPartList) -> ApiResult<Option<()>> {
+        let mut remaining = &validated.left[..];
         loop {
-            let next = &left[..left.len().min(tuned_count("parts added at once", MAX_PIECES_ADDED, 1..=4))];
+            let next = &remaining[..remaining.len().min(tuned_count("parts added at once", MAX_PIECES_ADDED, 1..=4))];
             let (user, upload_id, digest, pieces) = (self.actor.user, self.upload_id, self.digest, next.to_vec());
             match self.propose(None, command::AddPieces { user, upload_id, digest, pieces }.into()).await? {
                 Ok(Outcome::Progress { more: false, .. }) => return Ok(Some(())),
                 Ok(Outcome::Progress { rows: through, .. }) => {
-                    left = &left[left.partition_point(|piece| piece.number <= through)..];
+                    remaining = &remaining[remaining.partition_point(|piece| piece.number <= through)..];
                 }
                 Ok(other) => {
                     return Err(ApiError::internal(format!(
@@ -243,8 +252,8 @@ impl Completion<'_> {
     }
 }
 
-enum Looked {
+enum PartListLookup {
     /// The upload was already completed as this file.
     File(Box<Stat>),
-    Judged(Judged),
+    Validated(ValidatedPartList),
 }

@@ -3,15 +3,15 @@
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, try_join};
 
-use super::blob::{BlobWriter, Unstored};
-use super::extents::Sending;
+use super::blob::{BlobWriter, UnsyncedBlob};
+use super::extents::ExtentUpload;
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
+use crate::node::SharedNode;
 use ringmaster_platform::task;
 
 /// An extent that the file servers have received but not yet synced.
 pub(super) struct SentExtent {
-    pub(super) blob: Unstored,
+    pub(super) blob: UnsyncedBlob,
     /// The bytes after it that do not fill a block of SHA-256. They are kept in the index until the upload is resumed.
     pub(super) tail: Vec<u8>,
 }
@@ -30,11 +30,11 @@ pub(super) trait ExtentSource: Send {
 /// # Errors
 /// A failed commit cancels the next extent. A failure of the next extent waits for the commit of the previous one.
 pub(super) async fn append_extents(
-    node: &App,
-    mut upload: Sending,
+    node: &SharedNode,
+    mut upload: ExtentUpload,
     first: SentExtent,
     source: &mut dyn ExtentSource,
-) -> ApiResult<Sending> {
+) -> ApiResult<ExtentUpload> {
     let mut next = Some(first);
     while let Some(extent) = next {
         let future = Some(commit(node.clone(), upload, extent).boxed());
@@ -46,22 +46,22 @@ pub(super) async fn append_extents(
     Ok(upload)
 }
 
-async fn commit(node: App, mut upload: Sending, extent: SentExtent) -> ApiResult<Sending> {
+async fn commit(node: SharedNode, mut upload: ExtentUpload, extent: SentExtent) -> ApiResult<ExtentUpload> {
     let blob = BlobWriter { node: &node }.store(extent.blob).await?;
     upload.add(blob, extent.tail).await?;
     Ok(upload)
 }
 
-/// A commit in progress. Reading the next extent can reveal that the client has disconnected, and the HTTP server then drops
-/// the request. If `outlives_request` is set, the commit continues in a task of its own.
+/// A commit in progress. Reading the next extent can reveal that the client has disconnected, and the HTTP server then
+/// drops the request. If `outlives_request` is set, the commit continues in a task of its own.
 struct ExtentCommit {
     /// `None` once it has finished.
-    future: Option<BoxFuture<'static, ApiResult<Sending>>>,
+    future: Option<BoxFuture<'static, ApiResult<ExtentUpload>>>,
     outlives_request: bool,
 }
 
 impl ExtentCommit {
-    async fn finish(mut self) -> ApiResult<Sending> {
+    async fn finish(mut self) -> ApiResult<ExtentUpload> {
         let result = self.future.as_mut().expect("a commit finishes only once").await;
         self.future = None;
         result

@@ -7,23 +7,23 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 
-use super::Last;
-use super::blob::{BlobWriter, Order};
-use super::extents::Sending;
+use super::CommitFields;
+use super::blob::{BlobSpec, BlobWriter};
+use super::extents::ExtentUpload;
 use super::pipeline::{ExtentSource, SentExtent, append_extents};
 use crate::error::{ApiError, ApiResult};
-use crate::node::App;
-use crate::service::caller::Actor;
+use crate::node::SharedNode;
+use crate::service::caller::CommandActor;
+use crate::transfer::aligned::BlockAlignedBody;
 use crate::transfer::digest::HashState;
-use crate::transfer::even::Even;
-use crate::transfer::stretch::Stretches;
+use crate::transfer::sections::SectionedBody;
 use crate::transfer::upload::UploadBody;
 use ringmaster_domain::Outcome;
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_protocol::problem::Code;
 
 /// The state of an upload after one request.
-pub(crate) struct Received {
+pub(crate) struct AppendOutcome {
     /// The next byte to be sent.
     pub offset: u64,
     /// The outcome of the commit, if the upload is now complete.
@@ -37,61 +37,61 @@ pub(crate) struct Received {
 /// When the body is interrupted, after storing the data received. If the commit is rejected, the upload stays and can
 /// be finished with another target.
 pub(crate) async fn receive(
-    node: &App,
-    actor: Actor,
+    node: &SharedNode,
+    actor: CommandActor,
     found: &UploadStat,
     length: Option<u64>,
     body: UploadBody<'_>,
-    last: impl FnOnce() -> Last + Send,
-) -> ApiResult<Received> {
+    commit_fields: impl FnOnce() -> CommitFields + Send,
+) -> ApiResult<AppendOutcome> {
     let policy = node.handle().read_local(|store| query::policy(store)).await?;
     let max_bytes = length.unwrap_or(node.settings.max_file_bytes).min(node.settings.max_file_bytes);
-    let mut sending = Sending::of(node, actor, found);
+    let mut upload = ExtentUpload::of(node, actor, found);
     if let Some(length) = length {
-        sending.tell_length(length);
+        upload.set_length(length);
     }
-    let mut broke = None;
-    let mut body = until_it_breaks(body, &mut broke);
+    let mut interruption = None;
+    let mut body = until_interrupted(body, &mut interruption);
     let mut source = ResumedExtentSource {
         writer: BlobWriter { node },
-        body: Stretches::new(Bytes::from(found.upload.tail.clone()), &mut body),
+        body: SectionedBody::new(Bytes::from(found.upload.tail.clone()), &mut body),
         extent_bytes: policy.extent_bytes,
         length,
         max_bytes,
         offset: found.size,
-        hash: Some(sending.hash().clone()),
+        hash: Some(upload.hash().clone()),
         has_ended: false,
         remainder: Vec::new(),
     };
     // A needless proposal would conflict with the next extent of a parallel upload.
     let needs_proposal = match source.send_next().await? {
         Some(first) => {
-            sending = append_extents(node, sending, first, &mut source).await.map_err(overtaken)?;
+            upload = append_extents(node, upload, first, &mut source).await.map_err(as_offset_conflict)?;
             !source.remainder.is_empty()
         }
         None => source.remainder != found.upload.tail || (length.is_some() && found.upload.length.is_none()),
     };
     if needs_proposal {
-        sending.keep_tail(std::mem::take(&mut source.remainder)).await.map_err(overtaken)?;
+        upload.keep_tail(std::mem::take(&mut source.remainder)).await.map_err(as_offset_conflict)?;
     }
-    let offset = sending.offset();
-    if length == Some(sending.size()) && matches!(source.body.has_more().await, Ok(true)) {
+    let offset = upload.offset();
+    if length == Some(upload.size()) && matches!(source.body.has_more().await, Ok(true)) {
         return Err(ApiError::invalid(
             "the data exceeds the declared length, and no file was created: cancel the upload, or finish it as it is",
         ));
     }
     drop(source);
     drop(body);
-    if length == Some(sending.size()) {
-        return Ok(Received { offset, finished: Some(sending.finish(None, last()).await?) });
+    if length == Some(upload.size()) {
+        return Ok(AppendOutcome { offset, finished: Some(upload.finish(None, commit_fields()).await?) });
     }
-    match broke {
+    match interruption {
         Some(cause) => Err(ApiError::incomplete_body(format!(
             "the request body was interrupted, and the data received so far is kept: check the upload's offset \
              (currently byte {offset}), and resume from there"
         ))
         .because(cause)),
-        None => Ok(Received { offset, finished: None }),
+        None => Ok(AppendOutcome { offset, finished: None }),
     }
 }
 
@@ -99,7 +99,7 @@ pub(crate) async fn receive(
 struct ResumedExtentSource<'a, 'body> {
     writer: BlobWriter<'a>,
     /// It never fails: an interruption looks like its end.
-    body: Stretches<'a, BoxStream<'body, Result<Bytes, String>>>,
+    body: SectionedBody<'a, BoxStream<'body, Result<Bytes, String>>>,
     extent_bytes: u64,
     /// The size of the file, if it was declared.
     length: Option<u64>,
@@ -119,25 +119,25 @@ impl ExtentSource for ResumedExtentSource<'_, '_> {
             if self.has_ended {
                 return Ok(None);
             }
-            let left = self.length.map(|length| length.saturating_sub(self.offset));
+            let remaining = self.length.map(|length| length.saturating_sub(self.offset));
             self.body.begin(self.extent_bytes);
-            let mut blocks = Even::new(&mut self.body, left);
+            let mut blocks = BlockAlignedBody::new(&mut self.body, remaining);
             if blocks.has_some().await != Ok(true) {
                 (self.remainder, self.has_ended) = (blocks.left(), true);
                 return Ok(None);
             }
-            let order = Order {
+            let spec = BlobSpec {
                 length: None,
-                at_most: left.map(|left| left.min(self.extent_bytes)),
+                size_hint: remaining.map(|remaining| remaining.min(self.extent_bytes)),
                 max_bytes: self.max_bytes.saturating_sub(self.offset),
-                limit: self.max_bytes,
+                max_file_bytes: self.max_bytes,
                 digest: None,
-                whole: self.hash.take(),
+                file_hash: self.hash.take(),
             };
-            let blob = self.writer.send(order, None, &mut blocks).await?;
+            let blob = self.writer.send(spec, None, &mut blocks).await?;
             let tail = blocks.left();
             self.offset += blob.sent.size;
-            self.hash = blob.sent.hashed.whole.clone();
+            self.hash = blob.sent.digests.file_hash.clone();
             self.has_ended = !tail.is_empty() || self.length == Some(self.offset);
             Ok(Some(SentExtent { blob, tail }))
         })
@@ -149,27 +149,32 @@ impl ExtentSource for ResumedExtentSource<'_, '_> {
 }
 
 /// Commits an upload that has all its bytes. An empty upload first gets an empty extent.
-pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat, last: Last) -> ApiResult<Outcome> {
-    let mut sending = Sending::of(node, actor, found);
+pub(crate) async fn finish_received(
+    node: &SharedNode,
+    actor: CommandActor,
+    found: &UploadStat,
+    commit_fields: CommitFields,
+) -> ApiResult<Outcome> {
+    let mut upload = ExtentUpload::of(node, actor, found);
     if found.extents == 0 {
-        let order = Order {
+        let spec = BlobSpec {
             length: Some(0),
-            at_most: Some(0),
+            size_hint: Some(0),
             max_bytes: 0,
-            limit: 0,
+            max_file_bytes: 0,
             digest: None,
-            whole: Some(HashState::start()),
+            file_hash: Some(HashState::start()),
         };
-        let mut nothing = stream::empty::<Result<Bytes, String>>();
-        let brought = BlobWriter { node }.bring(order, &mut nothing).await?;
-        sending.add(brought, Vec::new()).await.map_err(overtaken)?;
+        let mut empty_body = stream::empty::<Result<Bytes, String>>();
+        let uncommitted = BlobWriter { node }.write_blob(spec, &mut empty_body).await?;
+        upload.add(uncommitted, Vec::new()).await.map_err(as_offset_conflict)?;
     }
-    sending.finish(None, last).await
+    upload.finish(None, commit_fields).await
 }
 
 /// A conflict while bytes are added means that another request has advanced the upload. Only the commit can fail a
 /// precondition.
-pub(super) fn overtaken(mut error: ApiError) -> ApiError {
+pub(super) fn as_offset_conflict(mut error: ApiError) -> ApiError {
     if error.code == Code::VersionConflict {
         error.code = Code::OffsetConflict;
     }
@@ -177,10 +182,13 @@ pub(super) fn overtaken(mut error: ApiError) -> ApiError {
 }
 
 /// Ends the stream at the first error, and stores its message in `interruption`.
-fn until_it_breaks<'a>(body: UploadBody<'a>, broke: &'a mut Option<String>) -> BoxStream<'a, Result<Bytes, String>> {
+fn until_interrupted<'a>(
+    body: UploadBody<'a>,
+    interruption: &'a mut Option<String>,
+) -> BoxStream<'a, Result<Bytes, String>> {
     Box::pin(stream::poll_fn(move |cx| match body.poll_next_unpin(cx) {
         Poll::Ready(Some(Err(cause))) => {
-            *broke = Some(cause);
+            *interruption = Some(cause);
             Poll::Ready(None)
         }
         frame => frame,

@@ -7,12 +7,12 @@ use futures_util::{Stream, StreamExt};
 
 use super::UploadError;
 use crate::hooks::tuned_count;
-use crate::transfer::digest::{Digest, Hashed, PIECE};
+use crate::transfer::digest::{BodyDigests, BodyHasher, PIECE_BYTES};
 use ringmaster_domain::Sha256;
 
-pub(super) struct Checked<S> {
+pub(super) struct CheckedUploadBody<S> {
     pub(super) body: S,
-    pub(super) digest: Digest,
+    pub(super) hasher: BodyHasher,
     /// The unread part of the last frame.
     pub(super) frame: Bytes,
     pub(super) size: u64,
@@ -21,7 +21,7 @@ pub(super) struct Checked<S> {
     pub(super) expected_sha256: Option<Sha256>,
 }
 
-impl<S, E> Checked<S>
+impl<S, E> CheckedUploadBody<S>
 where
     S: Stream<Item = Result<Bytes, E>> + Unpin,
     E: Display,
@@ -39,17 +39,18 @@ where
                 return Err(UploadError::ClientBroke("it is longer than its Content-Length".to_owned()));
             }
         }
-        let piece = self.frame.split_to(self.frame.len().min(tuned_count("upload piece", PIECE, 2048..=32 * 1024)));
-        self.digest.update(piece.clone()).await?;
+        let piece =
+            self.frame.split_to(self.frame.len().min(tuned_count("upload piece", PIECE_BYTES, 2048..=32 * 1024)));
+        self.hasher.update(piece.clone()).await?;
         Ok(Some(piece))
     }
 
     /// Checks the final length and digest, and returns them.
-    pub(super) async fn end(self) -> Result<(u64, Hashed), UploadError> {
+    pub(super) async fn end(self) -> Result<(u64, BodyDigests), UploadError> {
         if self.length.is_some_and(|length| self.size < length) {
             return Err(UploadError::ClientBroke("it is shorter than its Content-Length".to_owned()));
         }
-        let hashed = self.digest.finish().await?;
+        let hashed = self.hasher.finish().await?;
         if self.expected_sha256.is_some_and(|expected| expected != hashed.sha256) {
             return Err(UploadError::ChecksumMismatch);
         }
@@ -65,13 +66,13 @@ mod tests {
 
     #[tokio::test]
     async fn pieces_are_bounded_and_whole() {
-        let sizes = [0, 1, PIECE - 1, PIECE, PIECE + 1, 5 * PIECE + 3];
+        let sizes = [0, 1, PIECE_BYTES - 1, PIECE_BYTES, PIECE_BYTES + 1, 5 * PIECE_BYTES + 3];
         let bytes = vec![9_u8; sizes.iter().sum()];
         let mut rest = Bytes::from(bytes.clone());
         let frames = sizes.map(|size| Ok::<_, String>(rest.split_to(size)));
-        let mut body = Checked {
+        let mut body = CheckedUploadBody {
             body: stream::iter(frames),
-            digest: Digest::new(),
+            hasher: BodyHasher::new(),
             frame: Bytes::new(),
             size: 0,
             length: Some(bytes.len() as u64),
@@ -82,7 +83,7 @@ mod tests {
         while let Some(piece) = body.next().await.expect("a whole body") {
             pieces.push(piece);
         }
-        assert!(pieces.iter().all(|piece| !piece.is_empty() && piece.len() <= PIECE));
+        assert!(pieces.iter().all(|piece| !piece.is_empty() && piece.len() <= PIECE_BYTES));
         assert_eq!(pieces.concat(), bytes);
         assert_eq!(body.end().await.expect("a whole body").1.sha256, ringmaster_platform::hashing::sha256(&bytes));
     }

@@ -12,78 +12,78 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::hooks::tuned_count;
-use ringmaster_client::blobs::{BlobError, Blobs, PutCopy, ServerAddress, StoredCopy};
+use ringmaster_client::blobs::{BlobClient, BlobError, PutCopy, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId, ServerId};
 use ringmaster_platform::task;
 use ringmaster_protocol::batch::BatchedCopy;
-use ringmaster_protocol::blob::Digests;
+use ringmaster_protocol::blob::BlobDigests;
 
 /// Pieces per lane, 1 MiB at [`PIECE_BYTES`](crate::transfer::digest::PIECE_BYTES) each. That absorbs a short disk
 /// stall at full speed, and still allows hundreds of concurrent uploads.
-const BUFFER: usize = 8;
+const BUFFER_PIECES: usize = 8;
 /// How long an abandoned call with a complete body may run, so that the copy it stores can be deleted. After that, the
 /// server's inventory finds the copy.
-const WIND_UP: Duration = Duration::from_secs(30);
+const ABANDONED_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a call that can no longer succeed may run, so that the server sees the abort and can report an error.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const FAILED_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for deleting an abandoned copy.
-const DELETE: Duration = Duration::from_secs(10);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a lane did not take a piece.
 #[derive(Debug)]
-pub(super) enum SendError {
+pub(super) enum LaneSendError {
     /// The buffer stayed full until the timeout.
     Stalled,
     /// The call to the server has ended.
     Failed(BlobError),
 }
 
-type CommandResult = Result<StoredCopy, BlobError>;
+type LaneResult = Result<StoredCopy, BlobError>;
 
-type Running = BoxFuture<'static, Result<CommandResult, JoinError>>;
+type LaneFuture = BoxFuture<'static, Result<LaneResult, JoinError>>;
 
-enum Call {
+enum LaneCallState {
     /// A small body, which is not sent before it has passed its checks.
-    Unsent(Running),
+    Unsent(LaneFuture),
     /// Dropping the future aborts the call.
-    Running(Running),
+    Running(LaneFuture),
     /// A copy may exist, and the lane is still responsible for deleting it.
     Stored,
     /// No cleanup is needed.
-    Over,
+    Finished,
 }
 
-pub(super) struct Lane {
+pub(super) struct UploadLane {
     pub(super) to: ServerAddress,
     pub(super) copy_id: CopyId,
-    blobs: Arc<dyn Blobs>,
+    blobs: Arc<dyn BlobClient>,
     blob_id: BlobId,
     /// `None` once the body is complete.
-    input: Option<Input>,
-    call: Call,
+    input: Option<LaneInput>,
+    call: LaneCallState,
 }
 
 /// Dropping it ends the body without digests, which aborts the call.
-struct Input {
+struct LaneInput {
     pieces: mpsc::Sender<Bytes>,
-    digests: oneshot::Sender<Digests>,
+    digests: oneshot::Sender<BlobDigests>,
 }
 
-impl Lane {
-    pub(super) fn open(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: PutCopy) -> Self {
-        let (pieces, mut receiver) = mpsc::channel(tuned_count("pieces in a lane", BUFFER, 1..=8));
+impl UploadLane {
+    pub(super) fn open(blobs: &Arc<dyn BlobClient>, to: ServerAddress, copy: PutCopy) -> Self {
+        let (pieces, mut receiver) = mpsc::channel(tuned_count("pieces in a lane", BUFFER_PIECES, 1..=8));
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
         let body = stream::poll_fn(move |cx| receiver.poll_recv(cx)).map(Ok).boxed();
         let (digests, awaited) = oneshot::channel();
         let put = blobs.put_hashed(&to, copy, body, awaited.map(Result::ok).boxed());
-        let call = Call::Running(AbortOnDropHandle::new(task::spawn(put)).boxed());
-        Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, input: Some(Input { pieces, digests }), call }
+        let call = LaneCallState::Running(AbortOnDropHandle::new(task::spawn(put)).boxed());
+        Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, input: Some(LaneInput { pieces, digests }), call }
     }
 
     /// A lane for a small, complete body. It needs no task: the body is sent when the receipt is awaited.
-    pub(super) fn sending(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: BatchedCopy) -> Self {
+    pub(super) fn batched(blobs: &Arc<dyn BlobClient>, to: ServerAddress, copy: BatchedCopy) -> Self {
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
-        let call = Call::Unsent(blobs.put_small(&to, copy).map(Ok).boxed());
+        let call = LaneCallState::Unsent(blobs.put_small(&to, copy).map(Ok).boxed());
         Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, input: None, call }
     }
 
@@ -93,9 +93,9 @@ impl Lane {
     }
 
     /// Ends the body, which allows the server to store it.
-    pub(super) fn finish(&mut self, digests: Digests) {
-        self.call = match std::mem::replace(&mut self.call, Call::Over) {
-            Call::Unsent(call) => Call::Running(call),
+    pub(super) fn finish(&mut self, digests: BlobDigests) {
+        self.call = match std::mem::replace(&mut self.call, LaneCallState::Finished) {
+            LaneCallState::Unsent(call) => LaneCallState::Running(call),
             call => call,
         };
         if let Some(input) = self.input.take() {
@@ -105,36 +105,38 @@ impl Lane {
     }
 
     /// Waits up to `max_wait` for buffer space for the piece.
-    pub(super) async fn send(&mut self, piece: Bytes, patience: Duration) -> Result<(), SendError> {
+    pub(super) async fn send(&mut self, piece: Bytes, max_wait: Duration) -> Result<(), LaneSendError> {
         if let Some(input) = &self.input
-            && timeout(patience, input.pieces.send(piece)).await.map_err(|_| SendError::Stalled)?.is_ok()
+            && timeout(max_wait, input.pieces.send(piece)).await.map_err(|_| LaneSendError::Stalled)?.is_ok()
         {
             return Ok(());
         }
         // The receiver was dropped, so the call has finished or is about to.
-        let error = match self.receipt(LAST_WORDS).await {
+        let error = match self.receipt(FAILED_CALL_TIMEOUT).await {
             Err(error) => error,
             Ok(_) => self.unreachable("it sent a receipt before the end of the body"),
         };
-        Err(SendError::Failed(error))
+        Err(LaneSendError::Failed(error))
     }
 
     /// Waits up to `max_wait` for the file server's response.
-    pub(super) async fn receipt(&mut self, patience: Duration) -> CommandResult {
-        let Call::Running(call) = &mut self.call else { return Err(self.unreachable("it has already responded")) };
-        match timeout(patience, call).await {
-            Ok(Ok(answer)) => {
-                self.call = match &answer {
-                    Err(error) if !self.may_be_stored(error) => Call::Over,
-                    _ => Call::Stored,
+    pub(super) async fn receipt(&mut self, max_wait: Duration) -> LaneResult {
+        let LaneCallState::Running(call) = &mut self.call else {
+            return Err(self.unreachable("it has already responded"));
+        };
+        match timeout(max_wait, call).await {
+            Ok(Ok(result)) => {
+                self.call = match &result {
+                    Err(error) if !self.may_be_stored(error) => LaneCallState::Finished,
+                    _ => LaneCallState::Stored,
                 };
-                answer
+                result
             }
             Ok(Err(_)) => {
-                self.call = Call::Over;
+                self.call = LaneCallState::Finished;
                 Err(self.unreachable("the call was interrupted"))
             }
-            Err(_) => Err(self.unreachable(&format!("it sent no receipt within {} s", patience.as_secs()))),
+            Err(_) => Err(self.unreachable(&format!("it sent no receipt within {} s", max_wait.as_secs()))),
         }
     }
 
@@ -149,28 +151,30 @@ impl Lane {
 
     /// Takes the copy over from the lane, which would delete it otherwise.
     pub(super) fn keep(mut self) -> ServerAddress {
-        self.call = Call::Over;
+        self.call = LaneCallState::Finished;
         self.to.clone()
     }
 }
 
-impl Drop for Lane {
+impl Drop for UploadLane {
     /// Aborts the call, and deletes any stored copy in the background.
     fn drop(&mut self) {
-        let whole = self.input.take().is_none();
-        let call = std::mem::replace(&mut self.call, Call::Over);
-        if matches!(call, Call::Over | Call::Unsent(_)) || tokio::runtime::Handle::try_current().is_err() {
+        let is_body_complete = self.input.take().is_none();
+        let call = std::mem::replace(&mut self.call, LaneCallState::Finished);
+        if matches!(call, LaneCallState::Finished | LaneCallState::Unsent(_))
+            || tokio::runtime::Handle::try_current().is_err()
+        {
             return;
         }
         let (blobs, to, blob_id, copy_id) = (Arc::clone(&self.blobs), self.to.clone(), self.blob_id, self.copy_id);
         task::spawn(async move {
-            if let Call::Running(call) = call
-                && !wind_up(call, whole).await
+            if let LaneCallState::Running(call) = call
+                && !await_abandoned_call(call, is_body_complete).await
             {
                 return;
             }
             // Log nothing here: `UploadLanes` logs a failed lane, and the caller logs a failed upload.
-            let _ = timeout(DELETE, blobs.delete(&to, blob_id, copy_id)).await;
+            let _ = timeout(DELETE_TIMEOUT, blobs.delete(&to, blob_id, copy_id)).await;
         });
     }
 }
@@ -180,10 +184,10 @@ pub(super) fn unreachable_server(server_id: ServerId, cause: &str) -> BlobError 
 }
 
 /// Waits for an abandoned call to end. Returns whether a copy may have been stored.
-async fn wind_up(call: Running, whole: bool) -> bool {
-    match timeout(if whole { WIND_UP } else { LAST_WORDS }, call).await {
+async fn await_abandoned_call(call: LaneFuture, is_body_complete: bool) -> bool {
+    match timeout(if is_body_complete { ABANDONED_CALL_TIMEOUT } else { FAILED_CALL_TIMEOUT }, call).await {
         Ok(Ok(Ok(_))) => true,
-        Ok(Ok(Err(BlobError::Unreachable { .. })) | Err(_)) | Err(_) => whole,
+        Ok(Ok(Err(BlobError::Unreachable { .. })) | Err(_)) | Err(_) => is_body_complete,
         Ok(Ok(Err(_))) => false,
     }
 }

@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::terms::Policy;
-use crate::{ClusterId, ClusterTime, Command, MemoryStore, Proposal, Stamped, WallTime, apply, command};
+use crate::{ClusterId, ClusterTime, Command, MemoryStore, Proposal, StampedProposal, WallTime, apply, command};
 
 const ADA: UserId = UserId(1);
 
 /// A tree without files, so it needs no file server. Explicitly created directories are listed as objects.
-struct Tree(MemoryStore);
+struct DirectoryTree(MemoryStore);
 
-impl Tree {
+impl DirectoryTree {
     fn new() -> Self {
         let mut tree = Self(MemoryStore::new());
         let (cluster_id, name) = (ClusterId(1), "objects".to_owned());
@@ -20,7 +20,7 @@ impl Tree {
 
     fn run(&mut self, command: Command) {
         let proposal = Proposal::new(command);
-        let stamped = Stamped { at: ClusterTime(0), wall: WallTime(0), proposal };
+        let stamped = StampedProposal { at: ClusterTime(0), wall: WallTime(0), proposal };
         apply(&mut self.0, 1, &stamped).expect("no fault in memory").expect("the command is allowed");
     }
 
@@ -31,16 +31,17 @@ impl Tree {
     /// Concatenates all pages, each of at most `limit` entries.
     fn list(&self, prefix: &str, delimiter: Option<&str>, after: &str, limit: usize) -> Vec<String> {
         let (prefix, delimiter) = (prefix.to_owned(), delimiter.map(str::to_owned));
-        let mut wanted = Wanted { prefix, delimiter, after: after.to_owned(), limit };
+        let mut request = ObjectListQuery { prefix, delimiter, after: after.to_owned(), limit };
         let mut found = Vec::new();
         loop {
-            let page = objects(&self.0, ADA, &at("b"), &wanted).expect("no fault").expect("it is ada's");
+            let page = objects(&self.0, ADA, &at("b"), &request).expect("no fault").expect("it is ada's");
             assert!(page.objects.len() + page.groups.len() <= limit);
-            let mut told: Vec<String> = page.objects.into_iter().map(|object| object.key).chain(page.groups).collect();
-            told.sort_unstable();
-            found.extend(told);
+            let mut listed: Vec<String> =
+                page.objects.into_iter().map(|object| object.key).chain(page.groups).collect();
+            listed.sort_unstable();
+            found.extend(listed);
             match page.next {
-                Some(next) => wanted.after = next,
+                Some(next) => request.after = next,
                 None => return found,
             }
         }
@@ -52,20 +53,20 @@ fn at(path: &str) -> PathRef {
 }
 
 fn expected(keys: &[String], prefix: &str, delimiter: Option<&str>, after: &str) -> Vec<String> {
-    let mut told: Vec<String> = Vec::new();
+    let mut listed: Vec<String> = Vec::new();
     for key in keys.iter().filter(|key| key.starts_with(prefix) && key.as_str() > after) {
         let end = delimiter.and_then(|text| Some(key[prefix.len()..].find(text)? + prefix.len() + text.len()));
         let text = end.map_or(key.as_str(), |end| &key[..end]);
-        if told.last().is_none_or(|last| last != text) && text > after {
-            told.push(text.to_owned());
+        if listed.last().is_none_or(|last| last != text) && text > after {
+            listed.push(text.to_owned());
         }
     }
-    told
+    listed
 }
 
 #[test]
-fn pages_are_what_a_sorted_list_of_all_keys_comes_to() {
-    let mut tree = Tree::new();
+fn pages_equal_a_sorted_list_of_all_keys() {
+    let mut tree = DirectoryTree::new();
     let mut keys = Vec::new();
     let names = ["a", "a-", "a-b", "a.", "a0", "ab", "b", "-"];
     for (number, first) in names.iter().enumerate() {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::cost::{ADA, BOB, Stage};
+use super::cost::{ADA, BOB, Fixture};
 use crate::query::*;
 use crate::rows::{BucketChange, Entry, VersionId, Versioning};
 use crate::terms::{Etag, FileRef};
 use crate::{Outcome, Permission, RejectionKind, Schema, command, tables};
 
-impl Stage {
+impl Fixture {
     fn set_versioning(&mut self, versioning: Versioning) {
         let (bucket, change) = (FileRef::Path(Self::path("/b")), BucketChange::Versioning(versioning));
         self.run(command::SetBucket { user: ADA, bucket, change }.into());
@@ -16,18 +16,18 @@ impl Stage {
 
     /// Ada has the versioned bucket `b`.
     fn versioned() -> Self {
-        let mut stage = Self::new();
-        stage.run(command::RaiseSchema { to: command::Raised(Schema::SECOND) }.into());
-        stage.mkdir("/b");
-        stage.set_versioning(Versioning::Enabled);
-        stage
+        let mut fixture = Self::new();
+        fixture.run(command::RaiseSchema { to: command::TargetSchema(Schema::SECOND) }.into());
+        fixture.mkdir("/b");
+        fixture.set_versioning(Versioning::Enabled);
+        fixture
     }
 
     /// Writes a version and returns its id.
     fn put(&mut self, key: &str) -> VersionId {
         let path = format!("/b/{}", stored_key(key));
         self.write(&path);
-        self.ask(|store| object_version(store, ADA, &Self::path(&path), None)).0.id
+        self.query(|store| object_version(store, ADA, &Self::path(&path), None)).0.id
     }
 
     /// Returns the id of the new delete marker, or of the deleted version.
@@ -50,31 +50,32 @@ impl Stage {
         }
     }
 
-    fn page(&self, wanted: &Wanted, after: Option<VersionId>) -> (ObjectVersionPage, usize) {
-        self.ask(|store| object_versions(store, ADA, &Self::path("/b"), wanted, after))
+    fn page(&self, request: &ObjectListQuery, after: Option<VersionId>) -> (ObjectVersionPage, usize) {
+        self.query(|store| object_versions(store, ADA, &Self::path("/b"), request, after))
     }
 
     /// The entries of all pages. A common prefix has no version.
-    fn list(&self, mut wanted: Wanted) -> Vec<(String, Option<Listed>)> {
+    fn list(&self, mut request: ObjectListQuery) -> Vec<(String, Option<ListedVersion>)> {
         let (mut found, mut after) = (Vec::new(), None);
         loop {
-            let (page, _) = self.page(&wanted, after);
-            let listed = |it: ObjectVersion| Listed { id: it.id, is_marker: it.is_marker, is_latest: it.is_latest };
+            let (page, _) = self.page(&request, after);
+            let listed =
+                |it: ObjectVersion| ListedVersion { id: it.id, is_marker: it.is_marker, is_latest: it.is_latest };
             let versions = page.versions.into_iter().map(|(key, version)| (key, Some(listed(version))));
             let mut entries: Vec<_> = versions.collect();
             assert!(entries.is_sorted_by_key(|(key, _)| key.clone()));
             entries.extend(page.groups.into_iter().map(|group| (group, None)));
             entries.sort_by_key(|(key, _)| key.clone());
-            assert!(entries.len() <= wanted.limit);
+            assert!(entries.len() <= request.limit);
             found.extend(entries);
             let Some((key, version)) = page.next else { return found };
-            (wanted.after, after) = (key, Some(version));
+            (request.after, after) = (key, Some(version));
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Listed {
+struct ListedVersion {
     id: VersionId,
     is_marker: bool,
     is_latest: bool,
@@ -83,31 +84,28 @@ struct Listed {
 /// The versions of each key, the newest first, and whether they are delete markers.
 type Model = BTreeMap<String, Vec<(VersionId, bool)>>;
 
-fn expected(model: &Model, wanted: &Wanted) -> Vec<(String, Option<Listed>)> {
-    let (prefix, mut found) = (wanted.prefix.len(), Vec::new());
-    for (key, versions) in model.iter().filter(|(key, _)| key.starts_with(&wanted.prefix) && **key > wanted.after) {
-        match wanted.delimiter.as_ref().and_then(|text| Some(key[prefix..].find(text)? + prefix + text.len())) {
-            Some(end) if key[..end] > *wanted.after => found.push((key[..end].to_owned(), None)),
+fn expected(model: &Model, request: &ObjectListQuery) -> Vec<(String, Option<ListedVersion>)> {
+    let (prefix, mut found) = (request.prefix.len(), Vec::new());
+    for (key, versions) in model.iter().filter(|(key, _)| key.starts_with(&request.prefix) && **key > request.after) {
+        match request.delimiter.as_ref().and_then(|text| Some(key[prefix..].find(text)? + prefix + text.len())) {
+            Some(end) if key[..end] > *request.after => found.push((key[..end].to_owned(), None)),
             Some(_) => {}
-            None => found.extend(
-                versions
-                    .iter()
-                    .enumerate()
-                    .map(|(age, &(id, is_marker))| (key.clone(), Some(Listed { id, is_marker, is_latest: age == 0 }))),
-            ),
+            None => found.extend(versions.iter().enumerate().map(|(age, &(id, is_marker))| {
+                (key.clone(), Some(ListedVersion { id, is_marker, is_latest: age == 0 }))
+            })),
         }
     }
     found.dedup();
     found
 }
 
-fn wanted(prefix: &str, after: &str, limit: usize) -> Wanted {
-    Wanted { prefix: prefix.to_owned(), delimiter: None, after: after.to_owned(), limit }
+fn request(prefix: &str, after: &str, limit: usize) -> ObjectListQuery {
+    ObjectListQuery { prefix: prefix.to_owned(), delimiter: None, after: after.to_owned(), limit }
 }
 
 #[test]
 fn pages_equal_a_sorted_list_of_all_versions() {
-    let (mut stage, mut model) = (Stage::versioned(), Model::new());
+    let (mut fixture, mut model) = (Fixture::versioned(), Model::new());
     // `p` writes and `d` deletes. Files and directories share names, in every combination of live and deleted.
     for (key, steps) in [
         ("a", "ppd"),
@@ -127,11 +125,11 @@ fn pages_equal_a_sorted_list_of_all_versions() {
         ("c-", "d"),
     ] {
         for step in steps.chars() {
-            let id = if step == 'p' { stage.put(key) } else { stage.delete(key, None) };
+            let id = if step == 'p' { fixture.put(key) } else { fixture.delete(key, None) };
             model.entry(key.to_owned()).or_default().insert(0, (id, step == 'd'));
         }
     }
-    stage.mkdir("/b/c/folder");
+    fixture.mkdir("/b/c/folder");
     model.insert("c/folder/".to_owned(), vec![(VersionId::Null, false)]);
     let others = ["", "/", "a/", "a-b/", "a-b/a", "a-b/a/", "a./", "a!", "b/", "b//", "zz"];
     let texts: Vec<&str> = model.keys().map(String::as_str).chain(others).collect();
@@ -139,47 +137,48 @@ fn pages_equal_a_sorted_list_of_all_versions() {
         for delimiter in [None, Some("/"), Some("-")] {
             for after in &texts {
                 for limit in [1, 3, 1000] {
-                    let wanted = Wanted { delimiter: delimiter.map(str::to_owned), ..wanted(prefix, after, limit) };
-                    assert_eq!(stage.list(wanted.clone()), expected(&model, &wanted), "{wanted:?}");
+                    let request =
+                        ObjectListQuery { delimiter: delimiter.map(str::to_owned), ..request(prefix, after, limit) };
+                    assert_eq!(fixture.list(request.clone()), expected(&model, &request), "{request:?}");
                 }
             }
         }
     }
-    assert_eq!(crate::check(&stage.0).expect("it can be read"), []);
+    assert_eq!(crate::check(&fixture.0).expect("it can be read"), []);
 }
 
 #[test]
 fn a_listing_continues_after_its_last_version_is_deleted() {
-    let mut stage = Stage::versioned();
+    let mut fixture = Fixture::versioned();
     for key in ["a", "b/c", "d"] {
-        stage.put(key);
-        stage.set_versioning(Versioning::Suspended);
-        assert_eq!(stage.put(key), VersionId::Null);
-        stage.set_versioning(Versioning::Enabled);
-        stage.delete(key, None);
+        fixture.put(key);
+        fixture.set_versioning(Versioning::Suspended);
+        assert_eq!(fixture.put(key), VersionId::Null);
+        fixture.set_versioning(Versioning::Enabled);
+        fixture.delete(key, None);
     }
-    let (mut wanted, mut after, mut deleted) = (wanted("", "", 1), None, 0);
+    let (mut request, mut after, mut deleted) = (request("", "", 1), None, 0);
     loop {
-        let (page, _) = stage.page(&wanted, after);
+        let (page, _) = fixture.page(&request, after);
         for (key, version) in page.versions {
-            stage.delete(&key, Some(version.id));
+            fixture.delete(&key, Some(version.id));
             deleted += 1;
         }
         let Some((key, version)) = page.next else { break };
-        (wanted.after, after) = (key, Some(version));
+        (request.after, after) = (key, Some(version));
     }
-    assert_eq!((deleted, stage.list(self::wanted("", "", 10))), (9, Vec::new()));
+    assert_eq!((deleted, fixture.list(self::request("", "", 10))), (9, Vec::new()));
 }
 
 #[test]
 fn a_version_id_belongs_to_one_key_and_old_versions_need_write_access() {
-    let mut stage = Stage::versioned();
-    let (old, current, other) = (stage.put("a"), stage.put("a"), stage.put("z"));
-    let (file, with) = (FileRef::Path(Stage::path("/b")), "bob".to_owned());
-    stage.run(command::Share { user: ADA, file, with, permission: Permission::Read }.into());
-    let at = |path| crate::terms::PathRef { owner: Some("ada".to_owned()), ..Stage::path(path) };
+    let mut fixture = Fixture::versioned();
+    let (old, current, other) = (fixture.put("a"), fixture.put("a"), fixture.put("z"));
+    let (file, with) = (FileRef::Path(Fixture::path("/b")), "bob".to_owned());
+    fixture.run(command::Share { user: ADA, file, with, permission: Permission::Read }.into());
+    let at = |path| crate::terms::PathRef { owner: Some("ada".to_owned()), ..Fixture::path(path) };
     let find = |user, id| {
-        let found = object_version(&stage.0, user, &at("/b/a"), Some(id)).expect("no fault in memory");
+        let found = object_version(&fixture.0, user, &at("/b/a"), Some(id)).expect("no fault in memory");
         found.map(|found| found.is_latest).map_err(|refused| refused.kind)
     };
     assert_eq!((find(ADA, old), find(ADA, current)), (Ok(false), Ok(true)));
@@ -188,19 +187,19 @@ fn a_version_id_belongs_to_one_key_and_old_versions_need_write_access() {
         assert_eq!(find(ADA, id), Err(RejectionKind::NotFound));
     }
     assert_eq!((find(BOB, old), find(BOB, current)), (Err(RejectionKind::Forbidden), Ok(true)));
-    let listed = object_versions(&stage.0, BOB, &at("/b"), &wanted("", "", 10), None).expect("no fault in memory");
+    let listed = object_versions(&fixture.0, BOB, &at("/b"), &request("", "", 10), None).expect("no fault in memory");
     assert_eq!(listed.expect_err("bob only reads").kind, RejectionKind::Forbidden);
 }
 
 #[test]
 fn the_history_of_a_file_leaves_out_delete_markers() {
-    let mut stage = Stage::versioned();
-    stage.put("a");
-    stage.delete("a", None);
-    stage.put("a");
-    let (file, mut cursor, mut found) = (FileRef::Path(Stage::path("/b/a")), None::<String>, Vec::new());
+    let mut fixture = Fixture::versioned();
+    fixture.put("a");
+    fixture.delete("a", None);
+    fixture.put("a");
+    let (file, mut cursor, mut found) = (FileRef::Path(Fixture::path("/b/a")), None::<String>, Vec::new());
     loop {
-        let (page, _) = stage.ask(|store| versions(store, ADA, &file, cursor.as_deref(), 1));
+        let (page, _) = fixture.query(|store| versions(store, ADA, &file, cursor.as_deref(), 1));
         found.extend(page.versions.iter().map(|version| (version.version.0, version.kept_until.is_some())));
         cursor = page.next;
         if cursor.is_none() {
@@ -208,40 +207,40 @@ fn the_history_of_a_file_leaves_out_delete_markers() {
         }
     }
     assert_eq!(found, [(3, false), (1, true)]);
-    assert!(stat_version(&stage.0, ADA, &file, Version(2)).expect("no fault in memory").is_err());
+    assert!(stat_version(&fixture.0, ADA, &file, Version(2)).expect("no fault in memory").is_err());
 }
 
-/// A bucket with 100 live keys spread among `deleted` keys, each of which has a version and a delete marker. All but the first
-/// deleted key are copies of its rows, because a million commands would take too long.
-fn crowded(deleted: u64) -> Stage {
-    let mut stage = Stage::versioned();
+/// A bucket with 100 live keys spread among `deleted` keys, each of which has a version and a delete marker. All but
+/// the first deleted key are copies of its rows, because a million commands would take too long.
+fn bucket_with_deleted_keys(deleted: u64) -> Fixture {
+    let mut fixture = Fixture::versioned();
     for number in 0..100 {
-        stage.put(&format!("{:07}-live", number * deleted / 100));
+        fixture.put(&format!("{:07}-live", number * deleted / 100));
     }
-    let VersionId::Of(Etag { file_id, version }) = stage.put("0000000") else { panic!("versioning is enabled") };
-    stage.delete("0000000", None);
-    let entry = tables::entry(&stage.0, file_id).expect("no fault").expect("it is kept");
-    let old = tables::version(&stage.0, file_id, version).expect("no fault").expect("it is kept");
+    let VersionId::Of(Etag { file_id, version }) = fixture.put("0000000") else { panic!("versioning is enabled") };
+    fixture.delete("0000000", None);
+    let entry = tables::entry(&fixture.0, file_id).expect("no fault").expect("it is kept");
+    let old = tables::version(&fixture.0, file_id, version).expect("no fault").expect("it is kept");
     for number in 1..deleted {
         let copy = Entry { file_id: FileId(file_id.0 + number), name: format!("{number:07}"), ..entry.clone() };
-        tables::link(&mut stage.0, &copy).expect("no fault");
-        tables::put_version(&mut stage.0, copy.file_id, &old).expect("no fault");
+        tables::link(&mut fixture.0, &copy).expect("no fault");
+        tables::put_version(&mut fixture.0, copy.file_id, &old).expect("no fault");
     }
-    stage
+    fixture
 }
 
 /// The rows that full pages of several kinds read.
 fn costs(deleted: u64) -> Vec<usize> {
-    let (stage, middle) = (crowded(deleted), format!("{:07}", deleted / 2));
+    let (fixture, middle) = (bucket_with_deleted_keys(deleted), format!("{:07}", deleted / 2));
     let mut costs = Vec::new();
-    for wanted in [wanted("", "", 10), wanted("", "", 100), wanted("0", &middle, 40)] {
-        let (page, reads) = stage.ask(|store| objects(store, ADA, &Stage::path("/b"), &wanted));
-        assert_eq!(page.objects.len(), wanted.limit);
+    for request in [request("", "", 10), request("", "", 100), request("0", &middle, 40)] {
+        let (page, reads) = fixture.query(|store| objects(store, ADA, &Fixture::path("/b"), &request));
+        assert_eq!(page.objects.len(), request.limit);
         costs.push(reads);
     }
-    for wanted in [wanted("", "", 10), wanted("", "", 1000), wanted("0", &middle, 1000)] {
-        let (page, reads) = stage.page(&wanted, None);
-        assert_eq!(page.versions.len(), wanted.limit);
+    for request in [request("", "", 10), request("", "", 1000), request("0", &middle, 1000)] {
+        let (page, reads) = fixture.page(&request, None);
+        assert_eq!(page.versions.len(), request.limit);
         costs.push(reads);
     }
     costs
@@ -259,13 +258,14 @@ fn a_page_among_many_deleted_keys_costs_at_most_twice_as_much_as_among_a_thousan
 #[test]
 fn a_page_of_one_key_costs_the_same_however_many_versions_it_has() {
     let cost = |count: u64| {
-        let mut stage = Stage::versioned();
-        let VersionId::Of(etag) = stage.put("a") else { panic!("versioning is enabled") };
+        let mut fixture = Fixture::versioned();
+        let VersionId::Of(etag) = fixture.put("a") else { panic!("versioning is enabled") };
         for _ in 1..count {
-            stage.delete("a", None);
+            fixture.delete("a", None);
         }
         let middle = VersionId::Of(Etag { version: Version(count / 2), ..etag });
-        let (first, later) = (stage.page(&wanted("", "", 50), None), stage.page(&wanted("", "a", 50), Some(middle)));
+        let (first, later) =
+            (fixture.page(&request("", "", 50), None), fixture.page(&request("", "a", 50), Some(middle)));
         assert_eq!((first.0.versions.len(), later.0.versions.len()), (50, 50));
         (first.1, later.1)
     };

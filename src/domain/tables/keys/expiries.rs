@@ -1,8 +1,9 @@
 //! The keys of `Expiries`.
 
 use super::{
-    access_key, bad, garbage, hold, lock, meta, operation, pair, pin, read_access_key, read_digest, read_garbage,
-    read_pair, read_pin, read_trashed, read_u64, read_upload, read_version, split_u64, trashed, upload, user, version,
+    access_key, damaged_key, garbage, hold, lock, meta, operation, pair, pin, read_access_key, read_digest,
+    read_garbage, read_pair, read_pin, read_trashed, read_u64, read_upload, read_version, split_u64, trashed, upload,
+    user, version,
 };
 use crate::{
     AccessKey, BlobId, ClusterTime, ContentId, CopyId, Fault, FileId, HoldId, ServerId, Sha256, Table, UserId, Version,
@@ -10,7 +11,7 @@ use crate::{
 
 /// An item that expires, identified by the key of its row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Ending {
+pub(crate) enum ExpiryTarget {
     Lock(FileId),
     Session(Sha256),
     Operation(UserId, String),
@@ -34,7 +35,7 @@ pub(crate) enum Ending {
 /// A kind of expiring item. Each has its own key range in `Expiries`, so that a million due idempotency records cannot
 /// delay the expiry of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Class {
+pub(crate) enum ExpiryClass {
     Locks,
     Holds,
     Sessions,
@@ -53,7 +54,7 @@ pub(crate) enum Class {
     Feeds,
 }
 
-impl Class {
+impl ExpiryClass {
     /// The most urgent first: other work waits for locks and holds to expire.
     pub(crate) const ALL: [Self; 16] = [
         Self::Locks,
@@ -96,7 +97,7 @@ impl Class {
     }
 
     /// The key in `Meta` of the last processed expiry of this class.
-    pub(crate) const fn mark(self) -> &'static [u8] {
+    pub(crate) const fn cursor_key(self) -> &'static [u8] {
         match self {
             Self::Locks => meta::LOCKS_EXPIRED_THROUGH,
             Self::Holds => meta::HOLDS_EXPIRED_THROUGH,
@@ -118,101 +119,111 @@ impl Class {
     }
 }
 
-impl Ending {
-    pub(crate) const fn class(&self) -> Class {
+impl ExpiryTarget {
+    pub(crate) const fn class(&self) -> ExpiryClass {
         match self {
-            Self::Lock(_) => Class::Locks,
-            Self::Hold(_) => Class::Holds,
-            Self::Session(_) => Class::Sessions,
-            Self::Operation(..) => Class::Operations,
-            Self::Retry(..) => Class::Retries,
-            Self::Garbage(..) => Class::Garbage,
-            Self::Version(..) => Class::Versions,
-            Self::Trash(..) => Class::Trash,
-            Self::Upload(..) => Class::Uploads,
-            Self::Pin(..) => Class::Pins,
-            Self::Invite(_) => Class::Invites,
-            Self::Key(_) => Class::Keys,
-            Self::Unused(_) => Class::Accounts,
-            Self::Lease(..) => Class::Leases,
-            Self::Draft(..) => Class::Drafts,
-            Self::Feed(_) => Class::Feeds,
+            Self::Lock(_) => ExpiryClass::Locks,
+            Self::Hold(_) => ExpiryClass::Holds,
+            Self::Session(_) => ExpiryClass::Sessions,
+            Self::Operation(..) => ExpiryClass::Operations,
+            Self::Retry(..) => ExpiryClass::Retries,
+            Self::Garbage(..) => ExpiryClass::Garbage,
+            Self::Version(..) => ExpiryClass::Versions,
+            Self::Trash(..) => ExpiryClass::Trash,
+            Self::Upload(..) => ExpiryClass::Uploads,
+            Self::Pin(..) => ExpiryClass::Pins,
+            Self::Invite(_) => ExpiryClass::Invites,
+            Self::Key(_) => ExpiryClass::Keys,
+            Self::Unused(_) => ExpiryClass::Accounts,
+            Self::Lease(..) => ExpiryClass::Leases,
+            Self::Draft(..) => ExpiryClass::Drafts,
+            Self::Feed(_) => ExpiryClass::Feeds,
         }
     }
 }
 
 /// `Expiries`: class (1), time (8), key. The due items of one class are contiguous. With the time first, all classes
 /// would share one queue, and a lock would wait for every earlier expiry.
-pub(crate) fn expiry(at: ClusterTime, ending: &Ending) -> Vec<u8> {
-    let key = match ending {
-        Ending::Lock(file) => lock(*file).to_vec(),
-        Ending::Session(hash) | Ending::Invite(hash) => hash.0.to_vec(),
-        Ending::Operation(user, id) | Ending::Retry(user, id) => operation(*user, id),
-        Ending::Garbage(server, blob, copy) => garbage(*server, *blob, *copy),
-        Ending::Hold(id) => hold(*id).to_vec(),
-        Ending::Version(file, at) => version(*file, *at).to_vec(),
-        Ending::Trash(owner, deleted_at, file) => trashed(*owner, *deleted_at, *file),
-        Ending::Upload(user, id) => upload(*user, *id),
-        Ending::Pin(id, user) => pin(*id, *user),
-        Ending::Key(key) => access_key(*key).to_vec(),
-        Ending::Unused(id) | Ending::Feed(id) => user(*id).to_vec(),
-        Ending::Lease(user, id) | Ending::Draft(user, id) => pair(user.0, *id).to_vec(),
+pub(crate) fn expiry(at: ClusterTime, target: &ExpiryTarget) -> Vec<u8> {
+    let key = match target {
+        ExpiryTarget::Lock(file) => lock(*file).to_vec(),
+        ExpiryTarget::Session(hash) | ExpiryTarget::Invite(hash) => hash.0.to_vec(),
+        ExpiryTarget::Operation(user, id) | ExpiryTarget::Retry(user, id) => operation(*user, id),
+        ExpiryTarget::Garbage(server, blob, copy) => garbage(*server, *blob, *copy),
+        ExpiryTarget::Hold(id) => hold(*id).to_vec(),
+        ExpiryTarget::Version(file, at) => version(*file, *at).to_vec(),
+        ExpiryTarget::Trash(owner, deleted_at, file) => trashed(*owner, *deleted_at, *file),
+        ExpiryTarget::Upload(user, id) => upload(*user, *id),
+        ExpiryTarget::Pin(id, user) => pin(*id, *user),
+        ExpiryTarget::Key(key) => access_key(*key).to_vec(),
+        ExpiryTarget::Unused(id) | ExpiryTarget::Feed(id) => user(*id).to_vec(),
+        ExpiryTarget::Lease(user, id) | ExpiryTarget::Draft(user, id) => pair(user.0, *id).to_vec(),
     };
-    [&expiries(ending.class(), at)[..], &key].concat()
+    [&expiries(target.class(), at)[..], &key].concat()
 }
 
 /// The key prefix of a class's expiries at time `at`.
-pub(crate) fn expiries(class: Class, at: ClusterTime) -> [u8; 9] {
+pub(crate) fn expiries(class: ExpiryClass, at: ClusterTime) -> [u8; 9] {
     let mut key = [class.tag(); 9];
     key[1..].copy_from_slice(&at.0.to_be_bytes());
     key
 }
 
 /// The exclusive end of a class's key range.
-pub(crate) const fn expiries_end(class: Class) -> [u8; 1] {
+pub(crate) const fn expiries_end(class: ExpiryClass) -> [u8; 1] {
     [class.tag() + 1]
 }
 
-pub(crate) fn read_expiry(key: &[u8]) -> Result<(ClusterTime, Ending), Fault> {
-    let fault = || bad(Table::Expiries);
+pub(crate) fn read_expiry(key: &[u8]) -> Result<(ClusterTime, ExpiryTarget), Fault> {
+    let fault = || damaged_key(Table::Expiries);
     let (tag, rest) = key.split_first().ok_or_else(fault)?;
-    let class = Class::ALL.into_iter().find(|class| class.tag() == *tag).ok_or_else(fault)?;
+    let class = ExpiryClass::ALL.into_iter().find(|class| class.tag() == *tag).ok_or_else(fault)?;
     let (at, rest) = split_u64(rest, Table::Expiries)?;
-    let ending = match class {
-        Class::Locks => Ending::Lock(FileId(read_u64(rest, Table::Expiries)?)),
-        Class::Holds => Ending::Hold(HoldId(rest.try_into().map(u128::from_be_bytes).map_err(|_| fault())?)),
-        Class::Sessions => Ending::Session(read_digest(rest, Table::Expiries)?),
-        Class::Invites => Ending::Invite(read_digest(rest, Table::Expiries)?),
-        Class::Keys => Ending::Key(read_access_key(rest, Table::Expiries)?),
-        Class::Accounts => Ending::Unused(UserId(read_u64(rest, Table::Expiries)?)),
-        Class::Operations | Class::Retries => {
+    let target = match class {
+        ExpiryClass::Locks => ExpiryTarget::Lock(FileId(read_u64(rest, Table::Expiries)?)),
+        ExpiryClass::Holds => {
+            ExpiryTarget::Hold(HoldId(rest.try_into().map(u128::from_be_bytes).map_err(|_| fault())?))
+        }
+        ExpiryClass::Sessions => ExpiryTarget::Session(read_digest(rest, Table::Expiries)?),
+        ExpiryClass::Invites => ExpiryTarget::Invite(read_digest(rest, Table::Expiries)?),
+        ExpiryClass::Keys => ExpiryTarget::Key(read_access_key(rest, Table::Expiries)?),
+        ExpiryClass::Accounts => ExpiryTarget::Unused(UserId(read_u64(rest, Table::Expiries)?)),
+        ExpiryClass::Operations | ExpiryClass::Retries => {
             let (user, id) = split_u64(rest, Table::Expiries)?;
             let (user, id) = (UserId(user), String::from_utf8(id.to_vec()).map_err(|_| fault())?);
-            if class == Class::Retries { Ending::Retry(user, id) } else { Ending::Operation(user, id) }
+            if class == ExpiryClass::Retries {
+                ExpiryTarget::Retry(user, id)
+            } else {
+                ExpiryTarget::Operation(user, id)
+            }
         }
-        Class::Feeds => Ending::Feed(UserId(read_u64(rest, Table::Expiries)?)),
-        Class::Leases => read_pair(rest, Table::Expiries).map(|(user, id)| Ending::Lease(UserId(user), id))?,
-        Class::Drafts => read_pair(rest, Table::Expiries).map(|(user, id)| Ending::Draft(UserId(user), id))?,
-        Class::Garbage => {
+        ExpiryClass::Feeds => ExpiryTarget::Feed(UserId(read_u64(rest, Table::Expiries)?)),
+        ExpiryClass::Leases => {
+            read_pair(rest, Table::Expiries).map(|(user, id)| ExpiryTarget::Lease(UserId(user), id))?
+        }
+        ExpiryClass::Drafts => {
+            read_pair(rest, Table::Expiries).map(|(user, id)| ExpiryTarget::Draft(UserId(user), id))?
+        }
+        ExpiryClass::Garbage => {
             let (server, blob, copy) = read_garbage(rest)?;
-            Ending::Garbage(server, blob, copy)
+            ExpiryTarget::Garbage(server, blob, copy)
         }
-        Class::Versions => {
+        ExpiryClass::Versions => {
             let (file, version) = read_version(rest)?;
-            Ending::Version(file, version)
+            ExpiryTarget::Version(file, version)
         }
-        Class::Trash => {
+        ExpiryClass::Trash => {
             let (owner, deleted_at, file) = read_trashed(rest)?;
-            Ending::Trash(owner, deleted_at, file)
+            ExpiryTarget::Trash(owner, deleted_at, file)
         }
-        Class::Uploads => {
+        ExpiryClass::Uploads => {
             let (user, id) = read_upload(rest, Table::Expiries)?;
-            Ending::Upload(user, id)
+            ExpiryTarget::Upload(user, id)
         }
-        Class::Pins => {
+        ExpiryClass::Pins => {
             let (id, user) = read_pin(rest, Table::Expiries)?;
-            Ending::Pin(id, user)
+            ExpiryTarget::Pin(id, user)
         }
     };
-    Ok((ClusterTime(at), ending))
+    Ok((ClusterTime(at), target))
 }

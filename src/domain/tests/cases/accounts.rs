@@ -1,50 +1,50 @@
 //! Signups, invitations, sessions and per-user limits.
 
 use ringmaster_domain::response::Outcome;
-use ringmaster_domain::terms::{Admission, FileRef, NewLock, PasswordProof, PathRef, Policy, SignupMode};
+use ringmaster_domain::terms::{FileRef, NewLock, PasswordProof, PathRef, Policy, SignupAdmission, SignupMode};
 use ringmaster_domain::{FilePath, Permission, ReadStore, RejectionKind, Sha256, Table, UserId, command, query};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, file};
 
-fn enroll(cluster: &mut Cluster, name: &str, by: Admission) -> Result<UserId, RejectionKind> {
+fn enroll(cluster: &mut Cluster, name: &str, by: SignupAdmission) -> Result<UserId, RejectionKind> {
     let enroll = command::Enroll { username: name.to_owned(), password_hash: "hash".to_owned(), by };
     match cluster.run(enroll.into()) {
         Ok(Outcome::User { user_id, .. }) => Ok(user_id),
         Ok(other) => panic!("a signup was answered {other:?}"),
-        Err(no) => Err(no.kind),
+        Err(rejection) => Err(rejection.kind),
     }
 }
 
-fn mode(cluster: &mut Cluster, mode: SignupMode) {
+fn set_signup_mode(cluster: &mut Cluster, set_signup_mode: SignupMode) {
     let policy = query::policy(&cluster.store).expect("no fault");
-    cluster.must(command::SetPolicy(Policy { signup_mode: Some(mode), ..policy }).into());
+    cluster.must(command::SetPolicy(Policy { signup_mode: Some(set_signup_mode), ..policy }).into());
 }
 
 fn invite(cluster: &mut Cluster, user: UserId, mark: u8, ttl_ms: u64) -> Result<(), RejectionKind> {
     let make = command::MakeInvite { user, hash: Sha256([mark; 32]), ttl_ms };
-    cluster.run(make.into()).map(drop).map_err(|no| no.kind)
+    cluster.run(make.into()).map(drop).map_err(|rejection| rejection.kind)
 }
 
 #[test]
-fn the_setup_code_makes_the_first_account_whatever_the_policy_says() {
+fn setup_code_creates_the_first_account_in_every_signup_mode() {
     for first in [SignupMode::Open, SignupMode::Invite, SignupMode::Closed] {
         let mut cluster = Cluster::unused();
-        mode(&mut cluster, first);
-        for by in [Admission::Open, Admission::Invite(Sha256([1; 32]))] {
+        set_signup_mode(&mut cluster, first);
+        for by in [SignupAdmission::Open, SignupAdmission::Invite(Sha256([1; 32]))] {
             assert_eq!(enroll(&mut cluster, "eve", by), Err(RejectionKind::Forbidden));
         }
-        assert_eq!(enroll(&mut cluster, "ada", Admission::Setup), Ok(ADA));
-        assert_eq!(enroll(&mut cluster, "bob", Admission::Setup), Err(RejectionKind::Forbidden));
-        let may = enroll(&mut cluster, "bob", Admission::Open);
+        assert_eq!(enroll(&mut cluster, "ada", SignupAdmission::Setup), Ok(ADA));
+        assert_eq!(enroll(&mut cluster, "bob", SignupAdmission::Setup), Err(RejectionKind::Forbidden));
+        let may = enroll(&mut cluster, "bob", SignupAdmission::Open);
         assert_eq!(may.is_ok(), first == SignupMode::Open, "{may:?}");
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
 #[test]
-fn an_invitation_makes_one_account_in_its_time() {
+fn invitation_is_single_use_and_expires() {
     let mut cluster = Cluster::new();
-    mode(&mut cluster, SignupMode::Invite);
+    set_signup_mode(&mut cluster, SignupMode::Invite);
     assert_eq!(invite(&mut cluster, BOB, 1, 60_000), Err(RejectionKind::Forbidden), "bob is no admin");
     for ttl_ms in [0, 59_999, u64::MAX] {
         assert_eq!(invite(&mut cluster, ADA, 1, ttl_ms), Err(RejectionKind::InvalidRequest));
@@ -53,21 +53,25 @@ fn an_invitation_makes_one_account_in_its_time() {
         invite(&mut cluster, ADA, mark, 60_000).expect("ada is an admin");
     }
     assert_eq!(invite(&mut cluster, ADA, 1, 60_000), Err(RejectionKind::AlreadyExists));
-    assert_eq!(enroll(&mut cluster, "bob", Admission::Invite(Sha256([1; 32]))), Err(RejectionKind::AlreadyExists));
-    enroll(&mut cluster, "eve", Admission::Invite(Sha256([1; 32]))).expect("a name that was taken used nothing up");
-    assert_eq!(enroll(&mut cluster, "eva", Admission::Invite(Sha256([1; 32]))), Err(RejectionKind::Forbidden));
-    cluster.sound();
+    assert_eq!(
+        enroll(&mut cluster, "bob", SignupAdmission::Invite(Sha256([1; 32]))),
+        Err(RejectionKind::AlreadyExists)
+    );
+    enroll(&mut cluster, "eve", SignupAdmission::Invite(Sha256([1; 32])))
+        .expect("a name that was taken used nothing up");
+    assert_eq!(enroll(&mut cluster, "eva", SignupAdmission::Invite(Sha256([1; 32]))), Err(RejectionKind::Forbidden));
+    cluster.assert_consistent();
 
     // An invitation is invalid after its deadline, even if `Expire` has not removed it yet.
     cluster.now += 60_000;
-    assert_eq!(enroll(&mut cluster, "eva", Admission::Invite(Sha256([0; 32]))), Err(RejectionKind::Forbidden));
+    assert_eq!(enroll(&mut cluster, "eva", SignupAdmission::Invite(Sha256([0; 32]))), Err(RejectionKind::Forbidden));
     cluster.must(command::Expire { limit: 10 }.into());
     assert_eq!(cluster.store.scan(Table::Invites, &[], None, 1).expect("no fault"), []);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn no_more_invitations_stand_than_are_listed_and_they_can_be_taken_back() {
+fn invitations_are_limited_and_revocable() {
     let mut cluster = Cluster::new();
     for mark in 0..=255 {
         invite(&mut cluster, ADA, mark, 60_000).expect("there is room");
@@ -86,11 +90,11 @@ fn no_more_invitations_stand_than_are_listed_and_they_can_be_taken_back() {
     cluster.must(revoke.clone().into());
     assert_eq!(cluster.run(revoke.into()).expect_err("it is gone").kind, RejectionKind::NotFound);
     cluster.must(one_more.into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_lost_admin_is_replaced_by_an_account_that_is_there() {
+fn reset_admin_promotes_an_existing_account() {
     let mut cluster = Cluster::new();
     let reset = |name: &str| command::ResetAdmin { username: name.to_owned(), password_hash: "new".to_owned() };
     assert_eq!(cluster.run(reset("eve").into()).expect_err("nobody").kind, RejectionKind::NotFound);
@@ -98,14 +102,14 @@ fn a_lost_admin_is_replaced_by_an_account_that_is_there() {
     let bob = query::user_by_name(&cluster.store, "bob").expect("no fault").expect("he is there");
     assert_eq!((bob.user_id, bob.admin, bob.password_hash.as_str()), (BOB, true, "new"));
     invite(&mut cluster, BOB, 1, 60_000).expect("bob is an admin");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
-fn begin(cluster: &mut Cluster, user: UserId, token: u8, password_hash: &str) -> Result<(), RejectionKind> {
+fn begin_session(cluster: &mut Cluster, user: UserId, token: u8, password_hash: &str) -> Result<(), RejectionKind> {
     let (from, agent) = ("10.0.0.1".to_owned(), "test".to_owned());
     let password_hash = password_hash.to_owned();
-    let begin = command::BeginSession { user, token_hash: Sha256([token; 32]), password_hash, from, agent };
-    cluster.run(begin.into()).map(drop).map_err(|no| no.kind)
+    let begin_session = command::BeginSession { user, token_hash: Sha256([token; 32]), password_hash, from, agent };
+    cluster.run(begin_session.into()).map(drop).map_err(|rejection| rejection.kind)
 }
 
 fn is_open(cluster: &Cluster, token: u8) -> bool {
@@ -113,12 +117,12 @@ fn is_open(cluster: &Cluster, token: u8) -> bool {
 }
 
 #[test]
-fn a_new_password_ends_the_other_sessions_and_logins_by_the_old_one() {
+fn password_change_ends_other_sessions_and_logins_in_flight() {
     let mut cluster = Cluster::new();
     for token in 1..4 {
-        begin(&mut cluster, ADA, token, "hash").expect("it is her password");
+        begin_session(&mut cluster, ADA, token, "hash").expect("it is her password");
     }
-    begin(&mut cluster, BOB, 4, "hash").expect("it is his password");
+    begin_session(&mut cluster, BOB, 4, "hash").expect("it is his password");
     let keep = Some(Sha256([2; 32]));
     let set = |was: &str| {
         let proof = PasswordProof::Known(was.to_owned());
@@ -129,30 +133,30 @@ fn a_new_password_ends_the_other_sessions_and_logins_by_the_old_one() {
     cluster.must(set("hash").into());
     assert_eq!((1..5).map(|token| is_open(&cluster, token)).collect::<Vec<_>>(), [false, true, false, true]);
     // This login was still verifying the old password.
-    assert_eq!(begin(&mut cluster, ADA, 5, "hash"), Err(RejectionKind::Unauthenticated));
-    begin(&mut cluster, ADA, 5, "new").expect("it is her password");
+    assert_eq!(begin_session(&mut cluster, ADA, 5, "hash"), Err(RejectionKind::Unauthenticated));
+    begin_session(&mut cluster, ADA, 5, "new").expect("it is her password");
     let code = PasswordProof::Code(Sha256([1; 32]));
     let by_code = command::SetPassword { user: ADA, password_hash: "theirs".to_owned(), proof: code, keep: None };
     assert_eq!(cluster.run(by_code.into()).expect_err("there is no code").kind, RejectionKind::Forbidden);
     cluster.must(command::EndSessions { user: ADA, keep: None }.into());
     assert!(!is_open(&cluster, 2) && !is_open(&cluster, 5) && is_open(&cluster, 4));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn of_many_sessions_the_one_that_was_idle_for_longest_gives_way() {
+fn session_limit_evicts_the_longest_idle_session() {
     let mut cluster = Cluster::new();
     for token in 0..64 {
         cluster.now += 1000;
-        begin(&mut cluster, ADA, token, "hash").expect("it is her password");
+        begin_session(&mut cluster, ADA, token, "hash").expect("it is her password");
     }
-    begin(&mut cluster, BOB, 100, "hash").expect("it is his password");
+    begin_session(&mut cluster, BOB, 100, "hash").expect("it is his password");
     // The oldest session is in use.
     cluster.now += 1000;
     cluster.must(command::TouchSession { token_hash: Sha256([0; 32]) }.into());
     for token in 64..67 {
         cluster.now += 1000;
-        begin(&mut cluster, ADA, token, "hash").expect("there is room again");
+        begin_session(&mut cluster, ADA, token, "hash").expect("there is room again");
         assert!(cluster.touched < 10, "{}", cluster.touched);
     }
     let ended: Vec<u8> = (0..67).filter(|token| !is_open(&cluster, *token)).collect();
@@ -161,9 +165,9 @@ fn of_many_sessions_the_one_that_was_idle_for_longest_gives_way() {
     let listed = query::sessions(&cluster.store, ADA, cluster.time()).expect("no fault");
     assert_eq!((listed.len(), listed[0].mark), (64, [66; 16]));
     // Proposing the same login twice evicts no session.
-    begin(&mut cluster, ADA, 66, "hash").expect("it is the same");
+    begin_session(&mut cluster, ADA, 66, "hash").expect("it is the same");
     assert!(is_open(&cluster, 4));
-    cluster.sound();
+    cluster.assert_consistent();
     cluster.now += query::policy(&cluster.store).expect("no fault").session_ttl_ms;
     cluster.must(command::Expire { limit: 500 }.into());
     for table in [Table::Tokens, Table::Sessions] {
@@ -172,7 +176,7 @@ fn of_many_sessions_the_one_that_was_idle_for_longest_gives_way() {
 }
 
 #[test]
-fn one_user_holds_so_many_locks_and_is_given_so_much() {
+fn locks_and_received_shares_are_limited_per_user() {
     let mut cluster = Cluster::new();
     for number in 0..=1000 {
         cluster.write(&format!("/{number}"));
@@ -203,13 +207,13 @@ fn one_user_holds_so_many_locks_and_is_given_so_much() {
     cluster.now += 60_000;
     while let Outcome::Progress { more: true, .. } = cluster.must(command::Expire { limit: 500 }.into()) {}
     cluster.must(lock(1000).into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn names_have_nothing_that_nobody_sees_whatever_the_node_says() {
+fn apply_rejects_invalid_usernames() {
     let mut cluster = Cluster::new();
-    let mut name = |name: &str| enroll(&mut cluster, name, Admission::Open);
+    let mut name = |name: &str| enroll(&mut cluster, name, SignupAdmission::Open);
     for right in ["eve", "0eve", "e.v-e_", &"x".repeat(64)] {
         name(right).expect("it is a name");
     }
@@ -233,11 +237,11 @@ fn names_have_nothing_that_nobody_sees_whatever_the_node_says() {
     ] {
         assert_eq!(name(wrong), Err(RejectionKind::InvalidRequest), "{wrong:?}");
     }
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_receiver_leaves_a_share_and_the_lock_that_it_allowed_goes() {
+fn leaving_a_share_ends_its_locks() {
     let mut cluster = Cluster::new();
     let id = cluster.write("/d/a").file_id;
     let leave = |file: FileRef| command::LeaveShare { user: BOB, file, group: None };
@@ -261,5 +265,5 @@ fn a_receiver_leaves_a_share_and_the_lock_that_it_allowed_goes() {
     assert_eq!(refused(&mut cluster, directory), RejectionKind::NotFound);
     let own = command::LeaveShare { user: ADA, file: file("/d"), group: None };
     assert_eq!(cluster.run(own.into()).expect_err("it is hers").kind, RejectionKind::NotFound);
-    cluster.sound();
+    cluster.assert_consistent();
 }

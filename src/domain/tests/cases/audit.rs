@@ -15,7 +15,7 @@ fn share(path: &str) -> Command {
 }
 
 #[test]
-fn a_change_is_told_once_and_a_refusal_never() {
+fn changes_are_audited_once_and_rejections_never() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     assert_eq!(rows(&cluster), []);
@@ -50,7 +50,7 @@ fn a_change_is_told_once_and_a_refusal_never() {
     cluster.must(command::Expire { limit: 10 }.into());
     let what: Vec<String> = rows(&cluster).into_iter().map(|row| row.1).collect();
     assert_eq!(what, ["share", "share.leave", "delete"]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn files_named_by_id_have_a_path_until_they_are_permanently_deleted() {
 }
 
 #[test]
-fn it_is_a_chain_that_is_dropped_from_the_front_alone() {
+fn audit_chain_is_trimmed_only_from_the_front() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     let policy = query::policy(&cluster.store).expect("no fault");
@@ -82,7 +82,7 @@ fn it_is_a_chain_that_is_dropped_from_the_front_alone() {
         cluster.must(share("/a"));
         assert!(cluster.touched < 20, "{}", cluster.touched);
         if number % 20 == 0 {
-            cluster.sound();
+            cluster.assert_consistent();
         }
     }
     let page = query::audit(&cluster.store, 0, 1000).expect("no fault");
@@ -112,11 +112,11 @@ fn it_is_a_chain_that_is_dropped_from_the_front_alone() {
     let row = ringmaster_domain::ReadStore::scan(&cluster.store, ringmaster_domain::Table::Audit, &[], None, 1)
         .expect("no fault");
     assert_eq!(audit::hash(&row[0].1), kept[0].hash);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn every_change_of_every_file_is_told_where_the_policy_wants_it() {
+fn audit_files_records_every_file_change() {
     let mut cluster = Cluster::new();
     cluster.write("/quiet");
     let policy = query::policy(&cluster.store).expect("no fault");
@@ -140,5 +140,5 @@ fn every_change_of_every_file_is_told_where_the_policy_wants_it() {
         cluster.write(&format!("/{number}"));
     }
     assert!(query::audit_head(&cluster.store).expect("no fault").bytes <= 4000);
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -1,7 +1,7 @@
 //! Backup holds, and restoring a cluster from another cluster's rows.
 
-use ringmaster_domain::plan::{Observed, Task};
-use ringmaster_domain::restored::{GAP, Piece, TABLES, content as content_of, piece};
+use ringmaster_domain::plan::{LeaderObservations, MaintenanceTask};
+use ringmaster_domain::restored::{BackupRow, GAP, TABLES, content as content_of, decode_row};
 use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::{LockProof, NewContent, NewLock, RestoredRow};
 use ringmaster_domain::{
@@ -22,18 +22,18 @@ pub(crate) fn refused(cluster: &mut Cluster, command: Command) -> RejectionKind 
 }
 
 fn erasures(cluster: &Cluster) -> Vec<CopyAt> {
-    let observed = Observed { now: ClusterTime(cluster.now), room: 100, ..Observed::default() };
+    let observed = LeaderObservations { now: ClusterTime(cluster.now), room: 100, ..LeaderObservations::default() };
     let planned = plan(&cluster.store, &observed).expect("no fault in memory");
     planned
         .tasks
         .into_iter()
-        .filter_map(|task| if let Task::Erase(copies) = task { Some(copies) } else { None })
+        .filter_map(|task| if let MaintenanceTask::Erase(copies) = task { Some(copies) } else { None })
         .flatten()
         .collect()
 }
 
 #[test]
-fn while_a_hold_stands_nothing_is_erased() {
+fn hold_suspends_erasure() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     cluster.must(hold(1, 60_000, false));
@@ -41,7 +41,7 @@ fn while_a_hold_stands_nothing_is_erased() {
     cluster.delete("/a").expect("it goes");
     cluster.now += HOUR;
     assert!(erasures(&cluster).is_empty(), "the row counts until an Expire has ended it");
-    cluster.sound();
+    cluster.assert_consistent();
 
     // A hold that is renewed in time stays in force when the other hold ends.
     cluster.now -= HOUR - 50_000;
@@ -52,11 +52,11 @@ fn while_a_hold_stands_nothing_is_erased() {
     assert_eq!(refused(&mut cluster, hold(1, 60_000, true)), RejectionKind::NotFound);
     cluster.now += HOUR - 60_000;
     assert!(erasures(&cluster).is_empty());
-    cluster.sound();
+    cluster.assert_consistent();
     cluster.must(Command::Release(command::Release { hold_id: HoldId(2) }));
     cluster.must(Command::Release(command::Release { hold_id: HoldId(2) }));
     assert_eq!(erasures(&cluster).len(), 2);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn holds_are_bounded_in_time_and_number() {
     cluster.now += 1000;
     cluster.must(Command::Expire(command::Expire { limit: 250 }));
     cluster.must(hold(16, 1000, false));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// Splits an index into its ordinary rows and its contents.
@@ -82,9 +82,9 @@ pub(crate) fn rows_of(store: &MemoryStore) -> (Vec<RestoredRow>, Vec<(ContentId,
     let (mut rows, mut contents) = (Vec::new(), Vec::new());
     for table in [Table::Contents].into_iter().chain(TABLES) {
         for (key, value) in store.scan(table, &[], None, usize::MAX).expect("no fault in memory") {
-            match piece(table, &key, &value).expect("it can be read") {
-                Piece::Content(id, content) if !content.is_patched() => contents.push((id, value)),
-                Piece::Left => {}
+            match decode_row(table, &key, &value).expect("it can be read") {
+                BackupRow::Content(id, content) if !content.is_patched() => contents.push((id, value)),
+                BackupRow::Left => {}
                 _ => rows.push(RestoredRow { table, key, value }),
             }
         }
@@ -92,7 +92,7 @@ pub(crate) fn rows_of(store: &MemoryStore) -> (Vec<RestoredRow>, Vec<(ContentId,
     (rows, contents)
 }
 
-pub(crate) fn stored(cluster: &mut Cluster, row: &[u8]) -> NewContent {
+pub(crate) fn new_content_for(cluster: &mut Cluster, row: &[u8]) -> NewContent {
     let (size, sha256) = content_of(row).expect("it can be read");
     NewContent { size, sha256: sha256.expect("it came in one piece"), content_type: String::new(), ..cluster.content() }
 }
@@ -113,7 +113,8 @@ fn rows_in(store: &MemoryStore, table: Table) -> u64 {
 /// The `RestoreDone` command that completes a restore of `old`.
 pub(crate) fn seal(backup: Sha256, old: &Cluster) -> Command {
     let count = |table| rows_in(&old.store, table);
-    let is_of_buckets = |row: &&RestoredRow| piece(row.table, &row.key, &row.value).is_ok_and(|it| it.is_of_buckets());
+    let is_of_buckets =
+        |row: &&RestoredRow| decode_row(row.table, &row.key, &row.value).is_ok_and(|it| it.is_of_buckets());
     let bucket_rows = rows_of(&old.store).0.iter().filter(is_of_buckets).count() as u64;
     Command::RestoreDone(command::RestoreDone {
         backup,
@@ -162,7 +163,7 @@ fn old_cluster() -> Cluster {
         old.must(command::SetRetention { user: ADA, directory, versions_keep, versions_ms, trash_ms: None }.into());
     }
     old.delete("/gone").expect("it goes to the trash");
-    old.sound();
+    old.assert_consistent();
     old
 }
 
@@ -174,7 +175,7 @@ pub(crate) fn new_cluster() -> Cluster {
 }
 
 #[test]
-fn a_cluster_is_made_from_another_ones_rows() {
+fn restores_a_cluster_from_rows() {
     let (old, mut new) = (old_cluster(), new_cluster());
     let (rows, contents) = rows_of(&old.store);
     let backup = Sha256([5; 32]);
@@ -184,17 +185,17 @@ fn a_cluster_is_made_from_another_ones_rows() {
         "bytes come first"
     );
     for row in &contents {
-        let wrong = NewContent { sha256: Sha256([7; 32]), ..stored(&mut new, &row.1) };
+        let wrong = NewContent { sha256: Sha256([7; 32]), ..new_content_for(&mut new, &row.1) };
         assert_eq!(refused(&mut new, put(backup, row, wrong)), RejectionKind::InvalidRequest);
-        let content = stored(&mut new, &row.1);
+        let content = new_content_for(&mut new, &row.1);
         for content in [content.clone(), content] {
             assert_eq!(new.must(put(backup, row, content)), Outcome::Progress { rows: 1, more: false });
         }
-        let content = stored(&mut new, &row.1);
+        let content = new_content_for(&mut new, &row.1);
         let again = new.must(put(backup, row, content));
         assert_eq!(again, Outcome::Progress { rows: 0, more: false }, "other copies are not named");
     }
-    new.sound();
+    new.assert_consistent();
 
     let signup = || Command::Signup(command::Signup { username: "eve".to_owned(), password_hash: "hash".to_owned() });
     assert_eq!(refused(&mut new, signup()), RejectionKind::Restoring);
@@ -205,7 +206,7 @@ fn a_cluster_is_made_from_another_ones_rows() {
     new.must(restore(backup, rows, &old));
     new.must(seal(backup, &old));
     new.must(seal(backup, &old));
-    new.sound();
+    new.assert_consistent();
 
     for path in ["/docs/a", "/docs/b", "/docs/deep/c"] {
         let stat = |cluster: &Cluster| {
@@ -232,7 +233,7 @@ fn a_cluster_is_made_from_another_ones_rows() {
     while query::trash_pending(&new.store, new.time(), ClusterTime(0)).expect("no fault") {
         new.must(Command::Reap(command::Reap { limit: 250, ..Default::default() }));
     }
-    new.sound();
+    new.assert_consistent();
     let proof = LockProof { fence: ringmaster_domain::Fence(1), mac_hash: Sha256([9; 32]) };
     assert!(
         new.run(Command::Renew(command::Renew { user: ADA, lock: proof, ttl_ms: 60_000 })).is_err(),
@@ -246,19 +247,19 @@ fn a_cluster_is_made_from_another_ones_rows() {
     let Outcome::Locked { fence, .. } = new.must(lock) else { panic!("a lock") };
     assert!(fence.0 > GAP);
     assert!(new.write("/new").file_id.0 > GAP);
-    new.sound();
+    new.assert_consistent();
 }
 
 /// A counter without a row in the backup had its initial value then, but may have advanced since.
 #[test]
-fn fences_go_on_where_the_backup_has_no_lock() {
+fn fences_advance_even_if_the_backup_has_no_lock() {
     let mut old = Cluster::new();
     old.write("/a");
     let mut new = new_cluster();
     let (rows, contents) = rows_of(&old.store);
     let backup = Sha256([5; 32]);
     for row in &contents {
-        let content = stored(&mut new, &row.1);
+        let content = new_content_for(&mut new, &row.1);
         new.must(put(backup, row, content));
     }
     new.must(restore(backup, rows, &old));
@@ -267,11 +268,11 @@ fn fences_go_on_where_the_backup_has_no_lock() {
         Command::Lock(command::Lock { user: ADA, file: file("/a"), lock: NewLock::plain(60_000, Sha256([8; 32])) });
     let Outcome::Locked { fence, .. } = new.must(lock) else { panic!("a lock") };
     assert!(fence.0 > GAP);
-    new.sound();
+    new.assert_consistent();
 }
 
 #[test]
-fn a_cluster_in_use_is_not_restored_into() {
+fn rejects_restore_into_a_cluster_in_use() {
     let mut used = Cluster::new();
     let backup = Sha256([5; 32]);
     let restore = |rows| Command::Restore(command::Restore { backup, rows, taken_at: ClusterTime(0) });
@@ -285,5 +286,5 @@ fn a_cluster_in_use_is_not_restored_into() {
     assert_eq!(refused(&mut new, foreign), RejectionKind::InvalidRequest);
     // The rejected commands have left no trace.
     new.signup("ada");
-    new.sound();
+    new.assert_consistent();
 }

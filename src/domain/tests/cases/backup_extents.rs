@@ -1,14 +1,14 @@
 //! Backup and restore of multi-extent contents, with an interruption at every step.
 
 use ringmaster_domain::response::ContentStat;
-use ringmaster_domain::restored::{self, BackedUp};
-use ringmaster_domain::terms::{FileRef, Policy, Purpose, RestoredRow};
+use ringmaster_domain::restored::{self, BackupExtentFilter};
+use ringmaster_domain::terms::{FileRef, Policy, RestoredRow, UploadPurpose};
 use ringmaster_domain::{
     BlobId, Command, ContentId, MemoryStore, Outcome, ReadStore, RejectionKind, Sha256, Table, UserId, Version,
     command, query,
 };
 
-use crate::cases::backup::{new_cluster, put, refused, restore, rows_of, stored};
+use crate::cases::backup::{new_cluster, new_content_for, put, refused, restore, rows_of};
 use crate::cases::cluster::{ADA, Cluster, at, file};
 use crate::cases::uploads::{ID, begin, rows, to};
 
@@ -16,10 +16,10 @@ const BACKUP: Sha256 = Sha256([5; 32]);
 const NOBODY: UserId = UserId(0);
 const DAY: u64 = 24 * 60 * 60 * 1000;
 /// The extent size of the new cluster.
-const EXTENT: u64 = 128;
+const EXTENT_BYTES: u64 = 128;
 
 fn update(cluster: &mut Cluster, id: ContentId, path: &str, sizes: &[u64]) {
-    let purpose = Purpose::Update { file: file(path), precondition: None, lock: None };
+    let purpose = UploadPurpose::Update { file: file(path), precondition: None, lock: None };
     cluster.must(begin(id, purpose).into());
     cluster.add(id, sizes);
 }
@@ -29,7 +29,7 @@ fn old_cluster() -> Cluster {
     let mut old = Cluster::new();
     old.must(command::SetPolicy(Policy::default()).into());
     old.write("/small");
-    old.large(ContentId(0xa1), "/a", &[64, 64, 64, 7]);
+    old.write_large(ContentId(0xa1), "/a", &[64, 64, 64, 7]);
     old.must(command::CopyFile::new(ADA, file("/a"), at("/copy")).into());
     update(&mut old, ContentId(0xa2), "/a", &[192, 192]);
     old.finish(ContentId(0xa2)).expect("it is whole");
@@ -49,19 +49,19 @@ fn old_cluster() -> Cluster {
         };
         old.must(parts.into());
     }
-    old.large(ContentId(0xa4), "/gone", &[128, 128, 128, 128, 1]);
+    old.write_large(ContentId(0xa4), "/gone", &[128, 128, 128, 128, 1]);
     old.delete("/gone").expect("it goes to the trash");
-    old.large(ContentId(0xa5), "/one", &[64]);
-    old.large(ContentId(0xa6), "/dead", &[64, 64]);
+    old.write_large(ContentId(0xa5), "/one", &[64]);
+    old.write_large(ContentId(0xa6), "/dead", &[64, 64]);
     old.must(command::PinContent { user: ADA, content_id: ContentId(0xa6), ttl_ms: 60_000 }.into());
-    old.delete_for_good("/dead");
+    old.delete_permanently("/dead");
     old.must(begin(ID, to("/open")).into());
     old.add(ID, &[64, 64]);
-    let tail = command::AddExtents { tail: vec![1; 9], ..old.more(ID, &[]) };
+    let tail = command::AddExtents { tail: vec![1; 9], ..old.next_extents(ID, &[]) };
     old.must(tail.into());
     // The quota is below the current usage, and far below the bytes in flight during the restore.
     old.must(command::SetPolicy(Policy { quota_bytes: 20, ..Policy::default() }).into());
-    old.sound();
+    old.assert_consistent();
     old
 }
 
@@ -75,7 +75,7 @@ fn contents(old: &Cluster) -> Vec<((ContentId, Vec<u8>), u64)> {
 }
 
 #[test]
-fn a_backup_has_what_is_named_and_nothing_else() {
+fn backup_contains_only_referenced_contents() {
     let old = old_cluster();
     let ids: Vec<_> = contents(&old).iter().map(|((id, _), _)| id.0).collect();
     // The small file's content has the id of its blob. The copied file has no content of its own.
@@ -93,7 +93,7 @@ fn a_backup_has_what_is_named_and_nothing_else() {
         assert_eq!(named, Some((id, blobs.clone())));
         expected.extend(blobs.into_iter().map(|blob| (id, blob)));
     }
-    let (mut backed_up, mut found) = (BackedUp::default(), Vec::new());
+    let (mut backed_up, mut found) = (BackupExtentFilter::default(), Vec::new());
     for table in Table::KNOWN {
         for (key, value) in old.store.scan(table, &[], None, usize::MAX).expect("no fault") {
             let extent = backed_up.extent(&old.store, table, &key, &value).expect("it can be read");
@@ -106,28 +106,28 @@ fn a_backup_has_what_is_named_and_nothing_else() {
 }
 
 /// Runs a restore that is interrupted after `commands_left` commands. Each command is proposed twice.
-struct Driver<'a> {
+struct RestoreDriver<'a> {
     new: &'a mut Cluster,
-    left: usize,
+    commands_left: usize,
 }
 
-struct BrokenOff;
+struct Interrupted;
 
-impl Driver<'_> {
-    fn must(&mut self, command: impl Into<Command>) -> Result<Outcome, BrokenOff> {
-        self.left = self.left.checked_sub(1).ok_or(BrokenOff)?;
+impl RestoreDriver<'_> {
+    fn must(&mut self, command: impl Into<Command>) -> Result<Outcome, Interrupted> {
+        self.commands_left = self.commands_left.checked_sub(1).ok_or(Interrupted)?;
         let command = command.into();
         let outcome = self.new.must(command.clone());
         let again = self.new.must(command);
         assert_eq!(again, outcome, "the leader does not know what became of the first");
         // Rows come in no particular order.
         if rows(self.new, Table::Entries) == 0 {
-            self.new.sound();
+            self.new.assert_consistent();
         }
         Ok(outcome)
     }
 
-    fn run(&mut self, old: &Cluster) -> Result<(), BrokenOff> {
+    fn run(&mut self, old: &Cluster) -> Result<(), Interrupted> {
         let (rows, _) = rows_of(&old.store);
         let first = |row: &RestoredRow| matches!(row.table, Table::Meta | Table::Policy);
         let (policy, rest): (Vec<_>, Vec<_>) = rows.into_iter().partition(first);
@@ -144,9 +144,9 @@ impl Driver<'_> {
         Ok(())
     }
 
-    fn content(&mut self, row: &(ContentId, Vec<u8>), size: u64) -> Result<(), BrokenOff> {
+    fn content(&mut self, row: &(ContentId, Vec<u8>), size: u64) -> Result<(), Interrupted> {
         if size <= 64 {
-            let content = stored(self.new, &row.1);
+            let content = new_content_for(self.new, &row.1);
             self.must(put(BACKUP, row, content))?;
             return Ok(());
         }
@@ -156,7 +156,7 @@ impl Driver<'_> {
             if known.size == size {
                 break;
             }
-            let extent = self.new.extent(EXTENT.min(size - known.size));
+            let extent = self.new.extent(EXTENT_BYTES.min(size - known.size));
             let (hash, tail) = (known.size.to_be_bytes().to_vec(), Vec::new());
             let (user, upload_id, at) = (NOBODY, row.0, known.size);
             self.must(command::AddExtents {
@@ -176,8 +176,8 @@ impl Driver<'_> {
     }
 }
 
-fn purpose(row: &[u8]) -> Purpose {
-    Purpose::Restore { backup: BACKUP, row: row.to_vec() }
+fn purpose(row: &[u8]) -> UploadPurpose {
+    UploadPurpose::Restore { backup: BACKUP, row: row.to_vec() }
 }
 
 fn begin_restore((id, row): &(ContentId, Vec<u8>), size: u64) -> command::BeginUpload {
@@ -204,15 +204,15 @@ fn seal(old: &Cluster) -> Command {
     command::RestoreDone { contents: contents(old).len() as u64, ..done }.into()
 }
 
-fn of_file(store: &MemoryStore, path: &str) -> ContentStat {
+fn content_stat(store: &MemoryStore, path: &str) -> ContentStat {
     query::stat(store, ADA, &file(path)).expect("no fault").expect("it is there").content.expect("a file")
 }
 
 /// Asserts that both clusters agree on every file and version.
 fn assert_restored(new: &Cluster, old: &Cluster) {
-    new.sound();
+    new.assert_consistent();
     for path in ["/a", "/copy", "/small", "/one", "/parts"] {
-        let (new, old) = (of_file(&new.store, path), of_file(&old.store, path));
+        let (new, old) = (content_stat(&new.store, path), content_stat(&old.store, path));
         assert_eq!((new.version, new.size, new.content_id), (old.version, old.size, old.content_id), "{path}");
         // A multipart content is restored sequentially, so it gains a digest.
         let whole = if new.extents == 1 { Sha256([1; 32]) } else { Sha256([0xaa; 32]) };
@@ -233,20 +233,20 @@ fn assert_restored(new: &Cluster, old: &Cluster) {
 }
 
 #[test]
-fn a_restore_may_break_off_anywhere_and_goes_on() {
+fn restore_resumes_after_any_interruption() {
     let old = old_cluster();
     let mut steps = 0;
     loop {
         let mut new = new_cluster();
-        let broken = Driver { new: &mut new, left: steps }.run(&old).is_err();
+        let interrupted = RestoreDriver { new: &mut new, commands_left: steps }.run(&old).is_err();
         // The interruption may last arbitrarily long.
         new.now += 9 * DAY;
         new.must(command::Expire { limit: 500 }.into());
-        if broken {
-            assert!(Driver { new: &mut new, left: usize::MAX }.run(&old).is_ok());
+        if interrupted {
+            assert!(RestoreDriver { new: &mut new, commands_left: usize::MAX }.run(&old).is_ok());
         }
         assert_restored(&new, &old);
-        if !broken {
+        if !interrupted {
             break;
         }
         steps += 1;
@@ -255,13 +255,13 @@ fn a_restore_may_break_off_anywhere_and_goes_on() {
 }
 
 #[test]
-fn a_restore_takes_what_it_is_for_and_nothing_else() {
+fn restore_rejects_unrelated_uploads() {
     let old = old_cluster();
     let mut new = new_cluster();
     let (row, size) =
         contents(&old).into_iter().find(|((id, _), _)| *id == ContentId(0xa4)).expect("it is in the trash");
     new.must(begin_restore(&row, size).into());
-    let other = Purpose::Restore { backup: Sha256([6; 32]), row: row.1.clone() };
+    let other = UploadPurpose::Restore { backup: Sha256([6; 32]), row: row.1.clone() };
     let other = command::BeginUpload { purpose: other, upload_id: ContentId(9), ..begin_restore(&row, size) };
     new.must(restore(BACKUP, Vec::new(), &old));
     assert_eq!(refused(&mut new, other.into()), RejectionKind::AlreadyExists, "another backup");
@@ -292,7 +292,7 @@ fn a_restore_takes_what_it_is_for_and_nothing_else() {
     assert_eq!(refused(&mut new, wrong.into()), RejectionKind::InvalidRequest, "other bytes");
     let wrong = command::FinishUpload { purpose: Some(to("/a")), ..finish.clone() };
     assert_eq!(refused(&mut new, wrong.into()), RejectionKind::InvalidRequest);
-    new.sound();
+    new.assert_consistent();
     // An abandoned restore upload expires once the cluster is in service.
     let stray = command::BeginUpload { upload_id: ContentId(77), ..begin_restore(&row, size) };
     new.must(stray.into());
@@ -302,19 +302,22 @@ fn a_restore_takes_what_it_is_for_and_nothing_else() {
     new.must(command::Expire { limit: 500 }.into());
     assert_eq!(rows(&new, Table::Uploads), 2, "ends rest");
     new.must(finish.into());
-    assert!(Driver { new: &mut new, left: usize::MAX }.run(&old).is_ok());
-    new.sound();
+    assert!(RestoreDriver { new: &mut new, commands_left: usize::MAX }.run(&old).is_ok());
+    new.assert_consistent();
     let late = command::FinishUpload { upload_id: ContentId(77), size: 64, ..finish_restore(&new, &row, 64) };
     assert!(new.run(late.into()).is_err(), "the cluster is in service");
     new.must(
         command::BeginUpload {
             upload_id: ContentId(88),
-            ..begin(ContentId(88), Purpose::Update { file: FileRef::Path(at("/one")), precondition: None, lock: None })
+            ..begin(
+                ContentId(88),
+                UploadPurpose::Update { file: FileRef::Path(at("/one")), precondition: None, lock: None },
+            )
         }
         .into(),
     );
     new.now += 2 * 60 * 60 * 1000;
-    new.upkeep();
+    new.run_maintenance();
     assert_eq!(rows(&new, Table::Uploads), 0);
     assert_eq!(query::usage(&new.store, NOBODY).expect("no fault").bytes, 0);
 }

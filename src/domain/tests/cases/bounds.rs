@@ -3,7 +3,7 @@
 use ringmaster_domain::ReadStore;
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::terms::Operation;
-use ringmaster_domain::{ClusterTime, Command, Sha256, Stamped, Table, UserId, WallTime, apply, query};
+use ringmaster_domain::{ClusterTime, Command, Sha256, StampedProposal, Table, UserId, WallTime, apply, query};
 use ringmaster_domain::{Proposal, command};
 
 use crate::cases::cluster::{ADA, Cluster, file};
@@ -12,7 +12,7 @@ use crate::cases::cluster::{ADA, Cluster, file};
 const MAX_ROWS: usize = 1100;
 
 #[test]
-fn a_large_directory_goes_in_one_step_and_is_worked_off_in_many() {
+fn large_directory_is_deleted_at_once_and_reaped_in_steps() {
     let mut cluster = Cluster::new();
     for number in 0..700 {
         cluster.write(&format!("/big/{}/{number}", number % 7));
@@ -31,17 +31,17 @@ fn a_large_directory_goes_in_one_step_and_is_worked_off_in_many() {
         if !more {
             break;
         }
-        cluster.sound();
+        cluster.assert_consistent();
     }
     assert!(steps > 3, "{steps}");
-    cluster.sound();
+    cluster.assert_consistent();
     assert!(!query::trash_pending(&cluster.store, cluster.time(), ClusterTime(0)).expect("no fault"));
     assert_eq!(cluster.store.scan(Table::Placements, &[], None, 1).expect("no fault"), []);
 }
 
 /// A directory is reaped after all its entries, including those that take several steps.
 #[test]
-fn what_is_behind_a_file_with_many_versions_does_not_hide_it() {
+fn reaper_does_not_skip_a_file_with_many_versions() {
     let mut cluster = Cluster::new();
     let policy = ringmaster_domain::terms::Policy { versions_keep: 100, ..Default::default() };
     cluster.must(command::SetPolicy(policy).into());
@@ -67,16 +67,16 @@ fn what_is_behind_a_file_with_many_versions_does_not_hide_it() {
     while let Outcome::Progress { more: true, .. } =
         cluster.must(command::Reap { limit: 1000, ..Default::default() }.into())
     {
-        cluster.sound();
+        cluster.assert_consistent();
     }
-    cluster.sound();
+    cluster.assert_consistent();
     for table in [Table::Contents, Table::Versions, Table::Usage] {
         assert_eq!(cluster.store.scan(table, &[], None, 1).expect("no fault"), [], "{table:?}");
     }
 }
 
 #[test]
-fn what_was_shared_with_very_many_goes_by_the_trash() {
+fn widely_shared_file_is_deleted_through_the_trash() {
     let mut cluster = Cluster::new();
     cluster.write("/popular");
     for number in 0..1500 {
@@ -91,14 +91,14 @@ fn what_was_shared_with_very_many_goes_by_the_trash() {
         cluster.must(Command::Reap(command::Reap { limit: u32::MAX, ..Default::default() }))
     {
         assert!(cluster.touched <= MAX_ROWS, "{}", cluster.touched);
-        cluster.sound();
+        cluster.assert_consistent();
     }
     assert_eq!(cluster.store.scan(Table::Grants, &[], None, 1).expect("no fault"), []);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn what_has_run_out_ends_in_batches() {
+fn expired_rows_are_removed_in_batches() {
     let mut cluster = Cluster::new();
     for number in 0..600 {
         let operation = Operation {
@@ -118,7 +118,7 @@ fn what_has_run_out_ends_in_batches() {
             client: None,
             command: Command::CloseSession(command::CloseSession { token_hash: Sha256([0; 32]) }),
         };
-        let stamped = Stamped { at: ClusterTime(0), wall: WallTime(0), proposal };
+        let stamped = StampedProposal { at: ClusterTime(0), wall: WallTime(0), proposal };
         apply(&mut cluster.store, 1, &stamped).expect("no fault").expect("closing is never refused");
     }
     cluster.now = query::policy(&cluster.store).expect("no fault").operation_ttl_ms;
@@ -130,7 +130,7 @@ fn what_has_run_out_ends_in_batches() {
         };
         assert!(cluster.touched <= MAX_ROWS, "{}", cluster.touched);
         ended.push(rows);
-        cluster.sound();
+        cluster.assert_consistent();
     }
     assert_eq!(ended, [500, 100]);
     assert_eq!(cluster.store.scan(Table::Operations, &[], None, 1).expect("no fault"), []);
@@ -153,14 +153,14 @@ fn cluster_time_never_runs_backwards() {
     assert!(session(5000 + ttl).is_none(), "the node's own reckoning ends it");
     cluster.must(Command::CloseSession(command::CloseSession { token_hash: token }));
     assert!(query::session(&cluster.store, &token, ClusterTime(0)).expect("no fault").is_none());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn nothing_goes_before_bootstrap_and_nothing_changes_by_a_second_one() {
+fn bootstrap_must_come_first_and_is_idempotent() {
     let mut store = ringmaster_domain::MemoryStore::new();
     let signup = Command::Signup(command::Signup { username: "ada".to_owned(), password_hash: "hash".to_owned() });
-    let stamped = |command| Stamped { at: ClusterTime(0), wall: WallTime(0), proposal: Proposal::new(command) };
+    let stamped = |command| StampedProposal { at: ClusterTime(0), wall: WallTime(0), proposal: Proposal::new(command) };
     let refused = apply(&mut store, 1, &stamped(signup)).expect("no fault").expect_err("there is no cluster");
     assert!(!refused.kind.is_final());
     assert_eq!(store, ringmaster_domain::MemoryStore::new());

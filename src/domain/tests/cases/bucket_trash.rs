@@ -1,8 +1,8 @@
 //! A versioned bucket that is deleted as a whole goes to the cluster's trash, although it has no trash of its own.
 
 use ringmaster_domain::rows::{BucketChange, Versioning};
-use ringmaster_domain::terms::Replace;
-use ringmaster_domain::{FileId, PolicyAsked, Schema, command, query};
+use ringmaster_domain::terms::ReplaceConditions;
+use ringmaster_domain::{FileId, PolicyUpdate, Schema, command, query};
 
 use crate::cases::cluster::{ADA, Cluster, at, file};
 
@@ -10,9 +10,9 @@ use crate::cases::cluster::{ADA, Cluster, at, file};
 fn with_vault(schema: Schema) -> (Cluster, FileId) {
     let mut cluster = Cluster::new();
     for to in Schema::SECOND.0..=schema.0 {
-        cluster.must(command::RaiseSchema { to: command::Raised(Schema(to)) }.into());
+        cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema(to)) }.into());
     }
-    cluster.change_policy(PolicyAsked { trash_ms: Some(3_600_000), ..PolicyAsked::default() });
+    cluster.change_policy(PolicyUpdate { trash_ms: Some(3_600_000), ..PolicyUpdate::default() });
     let id = cluster.mkdir("/vault");
     let (directory, versions_keep, trash_ms) = (file("/vault"), Some(0), Some(0));
     cluster.must(command::SetRetention { user: ADA, directory, versions_keep, versions_ms: None, trash_ms }.into());
@@ -27,12 +27,12 @@ fn with_vault(schema: Schema) -> (Cluster, FileId) {
 fn survives(schema: Schema, remove: impl Fn(&mut Cluster)) -> bool {
     let (mut cluster, file_id) = with_vault(schema);
     remove(&mut cluster);
-    cluster.sound();
+    cluster.assert_consistent();
     if cluster.run(command::RestoreTrashed { user: ADA, file_id, to: Some(at("/back").path) }.into()).is_err() {
         return false;
     }
     cluster.write("/back/file");
-    cluster.sound();
+    cluster.assert_consistent();
     let page = query::versions(&cluster.store, ADA, &file("/back/file"), None, 10).expect("no fault in memory");
     page.expect("the file exists").versions.iter().any(|old| old.version.0 == 1)
 }
@@ -49,7 +49,9 @@ fn a_move_over_the_bucket_keeps_the_history_from_schema_3_on() {
     let remove = |cluster: &mut Cluster| {
         cluster.mkdir("/other");
         let plain = command::Move::new(ADA, file("/other"), at("/vault"));
-        cluster.must(command::Move { replace: Some(Replace::default()), replace_directory: true, ..plain }.into());
+        cluster.must(
+            command::Move { replace: Some(ReplaceConditions::default()), replace_directory: true, ..plain }.into(),
+        );
     };
     assert!(!survives(Schema::SECOND, remove));
     assert!(survives(Schema::THIRD, remove));

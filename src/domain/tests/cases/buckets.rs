@@ -3,7 +3,7 @@
 mod model;
 mod restore;
 
-use ringmaster_domain::attributes::{Attributes, NamedText, Tags};
+use ringmaster_domain::attributes::{NamedText, Tags, VersionAttributes};
 use ringmaster_domain::iam::CannedAcl;
 use ringmaster_domain::query::ResolvedBucket;
 use ringmaster_domain::rows::{
@@ -12,7 +12,7 @@ use ringmaster_domain::rows::{
 };
 use ringmaster_domain::terms::{FileRef, NewContent, PathRef, Policy, SignupMode};
 use ringmaster_domain::{
-    AccessKey, Command, Permission, ReadStore, RejectionKind, Schema, Scoped, Table, UserId, command, query,
+    AccessKey, Command, Permission, ReadStore, RejectionKind, Schema, ScopedStore, Table, UserId, command, query,
 };
 
 use crate::cases::backup::refused;
@@ -118,14 +118,16 @@ fn only_the_owner_changes_settings_and_a_key_needs_manage() {
     assert_eq!(refused(&mut cluster, set(ADA, "team/inner", ENABLE)), RejectionKind::InvalidPath);
 
     let (plain, manager) = (make_key(&mut cluster, ADA, 1, None, false), make_key(&mut cluster, ADA, 2, None, true));
-    assert!(cluster.by(plain, set(ADA, "team", ENABLE)).expect_err("it is refused").detail.contains("manage"));
+    assert!(
+        cluster.run_with_key(plain, set(ADA, "team", ENABLE)).expect_err("it is refused").detail.contains("manage")
+    );
     assert_eq!(cluster.refused_by(plain, create(ADA, "vault", vec![ENABLE, LOCK])), RejectionKind::Forbidden);
-    cluster.by(plain, set(ADA, "team", BucketChange::Acl { to: None })).expect("it changes nothing");
-    cluster.by(manager, set(ADA, "team", public(ADA))).expect("the key may manage");
+    cluster.run_with_key(plain, set(ADA, "team", BucketChange::Acl { to: None })).expect("it changes nothing");
+    cluster.run_with_key(manager, set(ADA, "team", public(ADA))).expect("the key may manage");
     assert_eq!(cluster.refused_by(plain, set(ADA, "team", BucketChange::Acl { to: None })), RejectionKind::Forbidden);
     let inner = make_key(&mut cluster, ADA, 3, Some(file("team/inner")), true);
     assert_eq!(cluster.refused_by(inner, set(ADA, "team", ENABLE)), RejectionKind::NotFound);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -136,9 +138,15 @@ fn the_first_public_object_of_a_shared_bucket_needs_manage() {
     let (plain, manager) = (make_key(&mut cluster, ADA, 1, None, false), make_key(&mut cluster, ADA, 2, None, true));
     for (key, path, is_allowed) in [(plain, "team/a", false), (manager, "team/b", true), (plain, "team/c", true)] {
         let acl = CannedAcl::named("public-read").map(|canned| canned.acl(ADA, ADA));
-        let content =
-            NewContent { attributes: Attributes { acl, ..Attributes::default() }.kept(), ..cluster.content() };
-        assert_eq!(cluster.by(key, command::Write::new(ADA, at(path), content)).is_ok(), is_allowed, "{path}");
+        let content = NewContent {
+            attributes: VersionAttributes { acl, ..VersionAttributes::default() }.kept(),
+            ..cluster.content()
+        };
+        assert_eq!(
+            cluster.run_with_key(key, command::Write::new(ADA, at(path), content)).is_ok(),
+            is_allowed,
+            "{path}"
+        );
     }
 }
 
@@ -153,21 +161,24 @@ fn public_objects_are_reported_while_their_acls_apply() {
     };
     cluster.must(create(ADA, "site", vec![BucketChange::Publish]));
     let acl = CannedAcl::named("public-read").map(|canned| canned.acl(ADA, ADA));
-    let content = NewContent { attributes: Attributes { acl, ..Attributes::default() }.kept(), ..cluster.content() };
+    let content = NewContent {
+        attributes: VersionAttributes { acl, ..VersionAttributes::default() }.kept(),
+        ..cluster.content()
+    };
     cluster.must(command::Write::new(ADA, at("site/a"), content).into());
     assert_eq!(reported(&cluster, "site"), (true, true));
 
     // The ACL applies again under the next published name.
     cluster.relocate("/site", "/www").expect("it is renamed");
     assert_eq!(reported(&cluster, "www"), (false, false));
-    cluster.sound();
+    cluster.assert_consistent();
     cluster.must(share(ADA, "www", "bob"));
     assert_eq!(reported(&cluster, "www"), (true, true));
 
     cluster.must(create(ADA, "other", vec![BucketChange::Publish]));
     cluster.relocate("/www/a", "/other/a").expect("it is moved");
     assert_eq!(reported(&cluster, "other"), (false, false));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -175,8 +186,8 @@ fn any_key_may_tag_a_new_bucket_from_the_third_schema_on() {
     let mut cluster = cluster();
     let plain = make_key(&mut cluster, ADA, 1, None, false);
     assert_eq!(cluster.refused_by(plain, create(ADA, "team", vec![tags(0..1)])), RejectionKind::Forbidden);
-    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
-    cluster.by(plain, create(ADA, "team", vec![tags(0..1)])).expect("tags need no manage right");
+    cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) }.into());
+    cluster.run_with_key(plain, create(ADA, "team", vec![tags(0..1)])).expect("tags need no manage right");
 }
 
 #[test]
@@ -212,7 +223,7 @@ fn invalid_settings_change_nothing() {
     assert_eq!(refused(&mut cluster, create(ADA, "a/b", Vec::new())), RejectionKind::InvalidPath);
     assert_eq!(resolve(&cluster, Some(ADA), "half"), None);
     assert_eq!((rows(&cluster), resolve(&cluster, Some(ADA), "vault")), before);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -227,7 +238,7 @@ fn removing_the_last_setting_or_the_bucket_leaves_no_rows() {
     assert_eq!(resolve(&cluster, None, "site"), None);
     cluster.must(command::Reap { limit: 100, unread_before: cluster.time() }.into());
     assert_eq!(rows(&cluster), [0, 0, 0]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -258,7 +269,7 @@ fn a_published_name_applies_only_to_users_who_trust_its_owner() {
 
     cluster.must(create(ADA, "site", vec![BucketChange::Publish]));
     assert_eq!(owner_for(&cluster, Some(CYD), "site"), Some(ADA), "an admin's name applies to everybody");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -269,7 +280,7 @@ fn a_bound_key_finds_its_bucket_in_another_tree_before_the_own_one() {
     cluster.must(create(BOB, "data", Vec::new()));
     let key = make_key(&mut cluster, BOB, 1, Some(FileRef::Id(inner)), false);
     let standing = query::access_key(&cluster.store, key, cluster.time()).expect("no fault").expect("the key holds");
-    let store = Scoped::new(&cluster.store, standing.scope);
+    let store = ScopedStore::new(&cluster.store, standing.scope);
     let found = query::resolve_bucket(&store, Some(BOB), "data").expect("no fault");
     assert_eq!(found.map(|bucket| bucket.owner_id), Some(ADA));
     assert_eq!(listed(&store, BOB, "", 10), ["ada:data"]);
@@ -288,7 +299,7 @@ fn a_taken_name_refuses_public_settings_but_not_shares() {
     cluster.must(delete(BOB, "site"));
     cluster.must(set(CYD, "site", public(CYD)));
     assert_eq!(owner_for(&cluster, None, "site"), Some(CYD));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -299,7 +310,7 @@ fn a_name_that_has_been_public_stays_reserved_until_an_admin_frees_it() {
     cluster.must(create(BOB, "site", vec![BucketChange::Publish]));
     cluster.must(set(BOB, "site", BucketChange::Unpublish));
     assert_eq!(refused(&mut cluster, create(CYD, "site", vec![public(CYD)])), RejectionKind::AlreadyExists);
-    cluster.sound();
+    cluster.assert_consistent();
     let free = |user| Command::from(command::FreeBucketName { user, name: "site".to_owned() });
     assert_eq!(refused(&mut cluster, free(BOB)), RejectionKind::Forbidden);
     cluster.must(free(ADA));
@@ -307,7 +318,7 @@ fn a_name_that_has_been_public_stays_reserved_until_an_admin_frees_it() {
     cluster.must(create(CYD, "site", vec![public(CYD)]));
     cluster.must(free(ADA));
     assert_eq!(resolve(&cluster, None, "site"), None);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -355,7 +366,7 @@ fn a_moved_bucket_gives_up_its_name_and_keeps_its_settings_or_stays() {
     assert!(resolve(&cluster, Some(ADA), "crew").is_some_and(|bucket| bucket.settings.has_tags));
     cluster.relocate("/crew", "/old/crew").expect_err("its settings would be lost");
     cluster.relocate("/site", "/www").expect_err("its public URLs would break");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -369,10 +380,10 @@ fn renaming_a_bucket_with_settings_needs_manage() {
     let rename = |name: &str| command::Move::new(ADA, file(name), at(&format!("{name}2")));
     for name in ["vault", "site"] {
         assert_eq!(cluster.refused_by(plain, rename(name)), RejectionKind::Forbidden, "{name}");
-        cluster.by(manager, rename(name)).expect("the key may manage");
+        cluster.run_with_key(manager, rename(name)).expect("the key may manage");
     }
-    cluster.by(plain, rename("team")).expect("it is only shared");
-    cluster.sound();
+    cluster.run_with_key(plain, rename("team")).expect("it is only shared");
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -409,5 +420,5 @@ fn shares_leave_half_of_a_users_rows_for_settings() {
     }
     assert_eq!(refused(&mut cluster, set(ADA, "200", ENABLE)), RejectionKind::QuotaExceeded);
     cluster.must(set(ADA, "0", ENABLE));
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -6,9 +6,9 @@ use ringmaster_domain::response::{Outcome, Stat};
 use ringmaster_domain::store::Row;
 use ringmaster_domain::terms::{FileRef, NewContent, PathRef, Policy, Receipt};
 use ringmaster_domain::{
-    BlobId, ClusterId, ClusterTime, Command, CommandResult, CopyId, Epoch, Fault, FileId, FilePath, MemoryStore,
-    Overlay, Permission, Proposal, ReadStore, Scope, ServerId, ServerUuid, Sha256, Stamped, Store, Table, UserId,
-    WallTime, apply, check, command,
+    AccessScope, BlobId, ClusterId, ClusterTime, Command, CommandResult, CopyId, Epoch, Fault, FileId, FilePath,
+    MemoryStore, Permission, Proposal, ReadStore, ServerId, ServerUuid, Sha256, StampedProposal, Store, StoreOverlay,
+    Table, UserId, WallTime, apply, check, command,
 };
 
 pub(crate) const ADA: UserId = UserId(1);
@@ -27,34 +27,34 @@ pub(crate) struct Cluster {
 }
 
 /// Counts reads.
-pub(crate) struct Counted<'a> {
+pub(crate) struct CountingStore<'a> {
     pub(crate) store: &'a MemoryStore,
     pub(crate) reads: Cell<usize>,
 }
 
-impl<'a> Counted<'a> {
+impl<'a> CountingStore<'a> {
     pub(crate) fn new(store: &'a MemoryStore) -> Self {
         Self { store, reads: Cell::new(0) }
     }
 
-    fn note(&self, table: Table, reads: usize) {
+    fn count_reads(&self, table: Table, reads: usize) {
         self.reads.set(self.reads.get() + if table.is_small() { 0 } else { reads });
     }
 }
 
-impl ReadStore for Counted<'_> {
+impl ReadStore for CountingStore<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.note(table, 1);
+        self.count_reads(table, 1);
         self.store.get(table, key)
     }
 
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault> {
         let rows = self.store.scan(table, from, to, limit)?;
-        self.note(table, 1 + rows.len());
+        self.count_reads(table, 1 + rows.len());
         Ok(rows)
     }
 
-    fn scope(&self) -> Option<&Scope> {
+    fn scope(&self) -> Option<&AccessScope> {
         self.store.scope()
     }
 }
@@ -96,10 +96,10 @@ impl Cluster {
     pub(crate) fn propose(&mut self, proposal: Proposal) -> CommandResult {
         self.index += 1;
         assert!(self.index < 50_000, "a job finds no end");
-        let stamped = Stamped { at: ClusterTime(self.now), wall: WallTime(self.now), proposal };
-        let base = Counted::new(&self.store);
-        let mut overlay = Overlay::new(&base);
-        let answer = apply(&mut overlay, self.index, &stamped).expect("no fault in memory");
+        let stamped = StampedProposal { at: ClusterTime(self.now), wall: WallTime(self.now), proposal };
+        let base = CountingStore::new(&self.store);
+        let mut overlay = StoreOverlay::new(&base);
+        let result = apply(&mut overlay, self.index, &stamped).expect("no fault in memory");
         self.touched = overlay.len();
         let changes: Vec<_> = overlay.into_changes().collect();
         self.reads = base.reads.get();
@@ -110,7 +110,7 @@ impl Cluster {
             }
             .expect("no fault in memory");
         }
-        answer
+        result
     }
 
     /// Cluster time.
@@ -122,9 +122,9 @@ impl Cluster {
         self.run(command).expect("the command is allowed")
     }
 
-    pub(crate) fn sound(&self) {
-        let broken = check(&self.store).expect("no fault in memory");
-        assert!(broken.is_empty(), "{broken:#?}");
+    pub(crate) fn assert_consistent(&self) {
+        let violations = check(&self.store).expect("no fault in memory");
+        assert!(violations.is_empty(), "{violations:#?}");
     }
 
     pub(crate) fn signup(&mut self, username: &str) {

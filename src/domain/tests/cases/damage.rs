@@ -8,7 +8,7 @@ use crate::cases::cluster::{ADA, Cluster, file};
 use crate::cases::uploads::{begin, to};
 
 /// A cluster with rows of many kinds, including a partly reaped directory.
-fn rich() -> Cluster {
+fn populated_cluster() -> Cluster {
     let mut cluster = Cluster::new();
     for path in ["/docs/a", "/docs/b", "/old/x/1", "/old/x/2", "/old/y", "/f"] {
         cluster.write(path);
@@ -33,82 +33,82 @@ fn rich() -> Cluster {
     cluster.must(Command::OpenSession(command::OpenSession { user: ADA, token_hash: Sha256([2; 32]) }));
     cluster.delete("/old").expect("ada may delete");
     cluster.must(Command::Reap(command::Reap { limit: 1, ..Default::default() }));
-    large(&mut cluster);
+    add_large_contents(&mut cluster);
     cluster.group("editors", &["ada", "bob"]);
     cluster.share("/f", "editors");
-    cluster.sound();
+    cluster.assert_consistent();
     cluster
 }
 
 /// Adds multi-extent contents: pinned, dead and pinned, and still being uploaded.
-fn large(cluster: &mut Cluster) {
+fn add_large_contents(cluster: &mut Cluster) {
     for (id, path) in [(0xa1, "/large"), (0xa2, "/dead")] {
-        cluster.large(ContentId(id), path, &[64, 128, 7]);
+        cluster.write_large(ContentId(id), path, &[64, 128, 7]);
         cluster.must(command::PinContent { user: ADA, content_id: ContentId(id), ttl_ms: 60_000 }.into());
     }
-    cluster.delete_for_good("/dead");
+    cluster.delete_permanently("/dead");
     cluster.must(begin(ContentId(0xa3), to("/open")).into());
     cluster.add(ContentId(0xa3), &[64, 128]);
-    let tail = command::AddExtents { tail: vec![1; 9], ..cluster.more(ContentId(0xa3), &[]) };
+    let tail = command::AddExtents { tail: vec![1; 9], ..cluster.next_extents(ContentId(0xa3), &[]) };
     cluster.must(tail.into());
     cluster.must(begin(ContentId(0xa4), to("/begun")).into());
 }
 
-fn is_noticed(store: &MemoryStore) -> bool {
+fn is_detected(store: &MemoryStore) -> bool {
     // A row that cannot be resolved at all is a fault rather than a violation.
     check(store).map_or(true, |broken| !broken.is_empty())
 }
 
 /// Tables in which a missing row breaks no invariant: the rows record requested or pending work, or have a default.
-const LONE: [Table; 5] = [Table::Garbage, Table::Repairs, Table::Sweeps, Table::Policy, Table::Meta];
+const OPTIONAL_TABLES: [Table; 5] = [Table::Garbage, Table::Repairs, Table::Sweeps, Table::Policy, Table::Meta];
 
 #[test]
 fn a_missing_row_is_noticed_in_every_table() {
-    let whole = rich().store;
-    let rows: Vec<_> = whole.rows().map(|(table, key, _)| (table, key.to_vec())).collect();
+    let intact = populated_cluster().store;
+    let rows: Vec<_> = intact.rows().map(|(table, key, _)| (table, key.to_vec())).collect();
     for (table, key) in rows {
-        if LONE.contains(&table) {
+        if OPTIONAL_TABLES.contains(&table) {
             continue;
         }
-        let mut broken = whole.clone();
+        let mut broken = intact.clone();
         broken.delete(table, &key).expect("no fault in memory");
-        assert!(is_noticed(&broken), "{table:?} {key:?}");
+        assert!(is_detected(&broken), "{table:?} {key:?}");
     }
 }
 
 #[test]
 fn a_row_under_another_key_is_noticed_in_every_table() {
-    let whole = rich().store;
-    let rows: Vec<_> = whole.rows().map(|(table, key, value)| (table, key.to_vec(), value.to_vec())).collect();
+    let intact = populated_cluster().store;
+    let rows: Vec<_> = intact.rows().map(|(table, key, value)| (table, key.to_vec(), value.to_vec())).collect();
     for (table, mut key, value) in rows {
-        if LONE.contains(&table) || table == Table::Ring {
+        if OPTIONAL_TABLES.contains(&table) || table == Table::Ring {
             continue;
         }
         let last = key.len() - 1;
         key[last] ^= 0x40;
-        let mut broken = whole.clone();
+        let mut broken = intact.clone();
         broken.put(table, &key, &value).expect("no fault in memory");
-        assert!(is_noticed(&broken), "{table:?} {key:?}");
+        assert!(is_detected(&broken), "{table:?} {key:?}");
     }
 }
 
 /// Values that belong to another row of the same table.
 #[test]
 fn exchanged_values_are_noticed() {
-    let whole = rich().store;
+    let intact = populated_cluster().store;
     for table in [Table::Entries, Table::Names, Table::Servers, Table::Users, Table::Usernames] {
-        let rows = whole.scan(table, &[], None, 2).expect("no fault in memory");
-        let mut broken = whole.clone();
+        let rows = intact.scan(table, &[], None, 2).expect("no fault in memory");
+        let mut broken = intact.clone();
         broken.put(table, &rows[0].0, &rows[1].1).expect("no fault in memory");
         broken.put(table, &rows[1].0, &rows[0].1).expect("no fault in memory");
-        assert!(is_noticed(&broken), "{table:?}");
+        assert!(is_detected(&broken), "{table:?}");
     }
 }
 
 #[test]
-fn violations_are_told_by_name() {
+fn violations_are_reported_by_name() {
     let named = |table: Table, pick: fn(&[Row]) -> usize| {
-        let mut store = rich().store;
+        let mut store = populated_cluster().store;
         let rows = store.scan(table, &[], None, 100).expect("no fault in memory");
         store.delete(table, &rows[pick(&rows)].0).expect("no fault in memory");
         check(&store)

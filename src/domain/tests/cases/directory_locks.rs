@@ -20,7 +20,7 @@ fn try_lock(cluster: &mut Cluster, user: UserId, path: &str, depth: Depth) -> Re
     match cluster.run(command::Lock { user, file, lock: new_lock(depth) }.into()) {
         Ok(Outcome::Locked { fence, .. }) => Ok(LockProof { fence, mac_hash: MAC }),
         Ok(other) => panic!("a lock was answered {other:?}"),
-        Err(no) => Err(no.kind),
+        Err(rejection) => Err(rejection.kind),
     }
 }
 
@@ -34,7 +34,12 @@ fn lock_new(path: &str, content: NewContent, depth: Depth) -> command::Write {
 }
 
 /// Runs a command whose request presents these lock tokens.
-fn show(cluster: &mut Cluster, user: UserId, shown: &[LockProof], command: impl Into<Command>) -> CommandResult {
+fn run_with_tokens(
+    cluster: &mut Cluster,
+    user: UserId,
+    tokens: &[LockProof],
+    command: impl Into<Command>,
+) -> CommandResult {
     cluster.now += 1;
     let id = format!("at {}", cluster.now);
     let fingerprint = Sha256([1; 32]);
@@ -44,7 +49,7 @@ fn show(cluster: &mut Cluster, user: UserId, shown: &[LockProof], command: impl 
         fingerprint,
         until: None,
         from: String::new(),
-        shown: shown.to_vec(),
+        shown: tokens.to_vec(),
         keeps_parents: false,
     };
     cluster.propose(Proposal { operation: Some(operation), ..Proposal::new(command.into()) })
@@ -63,7 +68,7 @@ fn changes(cluster: &mut Cluster) -> Vec<(&'static str, Command)> {
         permanently: false,
         break_locks: false,
     };
-    let said = |path: &str| command::SetProperties {
+    let set_property = |path: &str| command::SetProperties {
         user,
         file: file(path),
         set: vec![Property { name: "a".to_owned(), value: "b".to_owned() }],
@@ -83,11 +88,11 @@ fn changes(cluster: &mut Cluster) -> Vec<(&'static str, Command)> {
         ("names", moved("/d/a", "/elsewhere").into()),
         ("names", delete("/d/a").into()),
         ("names", lock_new("/d/locked", two, Depth::Zero).into()),
-        ("itself", said("/d").into()),
+        ("itself", set_property("/d").into()),
         ("itself", delete("/d").into()),
         ("itself", moved("/d", "/e").into()),
         ("below", update("/d/a", three).into()),
-        ("below", said("/d/a").into()),
+        ("below", set_property("/d/a").into()),
         ("below", command::Write::new(user, at("/d/sub/new"), four).into()),
         ("below", delete("/d/sub/b").into()),
     ]
@@ -102,7 +107,7 @@ fn tree() -> Cluster {
 }
 
 #[test]
-fn a_locked_directory_is_changed_by_who_shows_its_token() {
+fn changing_a_locked_directory_needs_its_token() {
     for (depth, free) in [(Depth::Zero, "below"), (Depth::Infinity, "nothing")] {
         let mut cluster = tree();
         let token = lock(&mut cluster, "/d", depth);
@@ -111,38 +116,41 @@ fn a_locked_directory_is_changed_by_who_shows_its_token() {
         for (what, command) in changes {
             let before = cluster.clone();
             let wanted = (what != free).then_some(RejectionKind::Locked);
-            for shown in [&[][..], &[other], &[LockProof { mac_hash: Sha256([5; 32]), ..token }]] {
-                let answer = show(&mut cluster, ADA, shown, command.clone());
-                assert_eq!(answer.err().map(|no| no.kind), wanted, "{depth:?}: {command:?}");
-                cluster.sound();
+            for tokens in [&[][..], &[other], &[LockProof { mac_hash: Sha256([5; 32]), ..token }]] {
+                let result = run_with_tokens(&mut cluster, ADA, tokens, command.clone());
+                assert_eq!(result.err().map(|rejection| rejection.kind), wanted, "{depth:?}: {command:?}");
+                cluster.assert_consistent();
                 cluster = before.clone();
             }
-            let answer = show(&mut cluster, ADA, &[other, token], command.clone());
+            let result = run_with_tokens(&mut cluster, ADA, &[other, token], command.clone());
             if depth == Depth::Infinity && matches!(&command, Command::Write(write) if write.locked.is_some()) {
                 // The directory's lock already covers new entries, so the new lock conflicts.
-                assert_eq!(answer.expect_err("it is").kind, RejectionKind::Locked);
+                assert_eq!(result.expect_err("it is").kind, RejectionKind::Locked);
             } else {
-                answer.unwrap_or_else(|no| panic!("{command:?}: {no:?}"));
+                result.unwrap_or_else(|rejection| panic!("{command:?}: {rejection:?}"));
             }
-            cluster.sound();
+            cluster.assert_consistent();
             cluster = before;
         }
     }
 }
 
 #[test]
-fn a_token_is_worth_nothing_to_another_user() {
+fn token_is_invalid_for_another_user() {
     let mut cluster = tree();
     let share = command::Share { user: ADA, file: file("/"), with: "bob".to_owned(), permission: Permission::Write };
     cluster.must(share.into());
     let token = lock(&mut cluster, "/d", Depth::Infinity);
     let spot = PathRef { owner: Some("ada".to_owned()), ..at("/d/his") };
     let write = command::Write::new(BOB, spot, cluster.content());
-    assert_eq!(show(&mut cluster, BOB, &[token], write).expect_err("it is ada's").kind, RejectionKind::Locked);
+    assert_eq!(
+        run_with_tokens(&mut cluster, BOB, &[token], write).expect_err("it is ada's").kind,
+        RejectionKind::Locked
+    );
 }
 
 #[test]
-fn locks_keep_others_off_their_way() {
+fn overlapping_locks_conflict() {
     let locked = Err(RejectionKind::Locked);
     let mut cluster = tree();
     lock(&mut cluster, "/d/sub/b", Depth::Zero);
@@ -153,19 +161,19 @@ fn locks_keep_others_off_their_way() {
     lock(&mut cluster, "/other", Depth::Infinity);
     assert_eq!(try_lock(&mut cluster, ADA, "/other/c", Depth::Zero), locked, "it is in a directory that is");
     assert_eq!(try_lock(&mut cluster, ADA, "/", Depth::Infinity), locked);
-    cluster.sound();
+    cluster.assert_consistent();
 
     cluster.now += 60_000;
     cluster.must(command::Expire { limit: 10 }.into());
-    cluster.sound();
+    cluster.assert_consistent();
     let root = lock(&mut cluster, "/", Depth::Infinity);
     let write = command::Write::new(ADA, at("/x/y/z"), cluster.content());
     assert_eq!(cluster.run(write.clone().into()).expect_err("all is locked").kind, RejectionKind::Locked);
-    show(&mut cluster, ADA, &[root], write).expect("it is the lock's token");
+    run_with_tokens(&mut cluster, ADA, &[root], write).expect("it is the lock's token");
     cluster.must(command::Unlock { user: ADA, lock: root }.into());
     cluster.write("/free");
     assert!(cluster.store.rows().all(|(table, ..)| table != Table::LockedDirectories));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -184,21 +192,21 @@ fn a_lock_on_a_new_name_makes_an_empty_file_in_one_commit() {
     let content = cluster.content();
     let token = LockProof { fence: held.fence, mac_hash: MAC };
     cluster.must(update(content, Some(token)).into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_move_ends_locks_and_leaves_what_is_above_alone() {
+fn move_ends_locks_except_those_of_ancestors() {
     let mut cluster = tree();
     let above = lock(&mut cluster, "/", Depth::Zero);
     let own = lock(&mut cluster, "/d", Depth::Zero);
     lock(&mut cluster, "/d/sub/b", Depth::Zero);
     let moved = command::Move { lock: Some(own), ..command::Move::new(ADA, file("/d"), at("/e")) };
     assert_eq!(cluster.run(moved.clone().into()).expect_err("the root is locked").kind, RejectionKind::Locked);
-    show(&mut cluster, ADA, &[above], moved).expect("both are shown");
+    run_with_tokens(&mut cluster, ADA, &[above], moved).expect("both are shown");
     let held = query::locks(&cluster.store, ADA, None, 10).expect("no fault").expect("ada").locks;
     assert_eq!(held.iter().map(|lock| lock.fence).collect::<Vec<_>>(), [above.fence]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -215,14 +223,14 @@ fn a_locked_directory_stays_when_it_is_empty() {
         permanently: false,
         break_locks: false,
     };
-    show(&mut cluster, ADA, &[token], delete).expect("it is the lock's token");
+    run_with_tokens(&mut cluster, ADA, &[token], delete).expect("it is the lock's token");
     let held = query::locks(&cluster.store, ADA, None, 10).expect("no fault").expect("ada").locks;
     assert_eq!(held.iter().map(|lock| lock.path.to_string()).collect::<Vec<_>>(), ["/d/sub"]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_user_locks_so_many_directories_and_no_more() {
+fn directory_locks_are_limited_per_user() {
     let mut cluster = Cluster::new();
     for number in 0..101 {
         cluster.mkdir(&format!("/{number}"));
@@ -237,7 +245,7 @@ fn a_user_locks_so_many_directories_and_no_more() {
 
 /// The set of locked directories is held in memory, so lock rows are read only for those directories.
 #[test]
-fn a_tree_without_locked_directories_reads_nothing_for_them() {
+fn unlocked_directories_cost_no_lock_reads() {
     let cost = |cluster: &mut Cluster, path: &str| {
         cluster.write(path);
         cluster.reads
@@ -252,7 +260,7 @@ fn a_tree_without_locked_directories_reads_nothing_for_them() {
 }
 
 #[test]
-fn locks_on_directories_go_with_the_right_to_write_and_with_the_directory() {
+fn directory_lock_ends_with_write_access_or_the_directory() {
     let mut cluster = tree();
     let share = |permission| command::Share { user: ADA, file: file("/d"), with: "bob".to_owned(), permission };
     cluster.must(share(Permission::Write).into());
@@ -279,5 +287,5 @@ fn locks_on_directories_go_with_the_right_to_write_and_with_the_directory() {
         RejectionKind::Locked
     );
     assert!(gone.fence > Fence(0));
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -1,7 +1,7 @@
 //! A lock that has ended stays ended, and its token creates nothing.
 
-use ringmaster_domain::rows::Identity;
-use ringmaster_domain::terms::{FileRef, LockProof, NewLock, Operation, Policy, Replace};
+use ringmaster_domain::rows::OidcIdentity;
+use ringmaster_domain::terms::{FileRef, LockProof, NewLock, Operation, Policy, ReplaceConditions};
 use ringmaster_domain::{
     Command, FileId, Outcome, Permission, Proposal, RejectionKind, Sha256, UserId, command, query,
 };
@@ -24,7 +24,7 @@ fn lock(cluster: &mut Cluster, user: UserId, id: FileId) -> LockProof {
 }
 
 /// Runs a command of Ada's that presents a lock token.
-fn show(cluster: &mut Cluster, token: LockProof, command: Command) -> Result<(), RejectionKind> {
+fn run_with_token(cluster: &mut Cluster, token: LockProof, command: Command) -> Result<(), RejectionKind> {
     cluster.now += 1;
     let operation = Operation {
         user: ADA,
@@ -36,7 +36,7 @@ fn show(cluster: &mut Cluster, token: LockProof, command: Command) -> Result<(),
         keeps_parents: false,
     };
     let proposal = Proposal { operation: Some(operation), ..Proposal::new(command) };
-    cluster.propose(proposal).map(drop).map_err(|no| no.kind)
+    cluster.propose(proposal).map(drop).map_err(|rejection| rejection.kind)
 }
 
 #[test]
@@ -53,15 +53,15 @@ fn the_token_of_an_ended_lock_creates_nothing() {
     let changes: [Command; 5] = [
         command::Write::new(ADA, at("/new"), cluster.content()).into(),
         copy("/copy").into(),
-        command::CopyFile { replace: Some(Replace::default()), ..copy("/existing") }.into(),
+        command::CopyFile { replace: Some(ReplaceConditions::default()), ..copy("/existing") }.into(),
         command::RestoreTrashed { user: ADA, file_id: deleted, to: None }.into(),
         command::Move::new(ADA, file("/source"), at("/moved")).into(),
     ];
     for change in changes {
-        assert_eq!(show(&mut cluster, ended, change.clone()), LOCKED, "{change:?}");
-        assert_eq!(show(&mut cluster, held, change), Ok(()), "a valid token of another file does no harm");
+        assert_eq!(run_with_token(&mut cluster, ended, change.clone()), LOCKED, "{change:?}");
+        assert_eq!(run_with_token(&mut cluster, held, change), Ok(()), "a valid token of another file does no harm");
     }
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 fn share(path: &str, with: &str) -> Command {
@@ -72,8 +72,8 @@ fn unshare(with: &str) -> Command {
     command::Unshare { user: ADA, file: file("/d"), with: with.to_owned() }.into()
 }
 
-fn identity() -> Identity {
-    Identity { issuer: "https://login.example.org".to_owned(), subject: "bob".to_owned() }
+fn identity() -> OidcIdentity {
+    OidcIdentity { issuer: "https://login.example.org".to_owned(), subject: "bob".to_owned() }
 }
 
 fn provider_lists(groups: &[&str]) -> Command {
@@ -120,13 +120,13 @@ fn no_way_of_regaining_permission_revives_a_lock() {
         let token = lock(&mut cluster, BOB, id);
         cluster.must(loss);
         let unlocked = cluster.run(command::Unlock { user: BOB, lock: token }.into());
-        assert_eq!(unlocked.map(drop).map_err(|no| no.kind), LOCKED, "it has ended");
+        assert_eq!(unlocked.map(drop).map_err(|rejection| rejection.kind), LOCKED, "it has ended");
         cluster.must(gain.clone());
         assert_eq!(locks_of_bob(&cluster), 0, "{gain:?}");
         lock(&mut cluster, BOB, id);
         cluster.must(share("/d", "bob"));
         assert_eq!(locks_of_bob(&cluster), 1, "a further permission ends nothing");
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -147,7 +147,7 @@ fn the_most_locks_that_a_user_can_hold_all_end() {
         // Ended locks do not count towards the limit.
         lock(&mut cluster, BOB, elsewhere);
         assert_eq!(locks_of_bob(&cluster), 1);
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -164,11 +164,15 @@ fn ended_locks_do_not_block_changes_of_folders() {
     let mut cluster = with_team();
     cluster.mkdir("/other");
     lock_many(&mut cluster, BOB, 300);
-    assert_eq!(cluster.delete("/other").map(drop).map_err(|no| no.kind), LOCKED, "too many locks are in force");
+    assert_eq!(
+        cluster.delete("/other").map(drop).map_err(|rejection| rejection.kind),
+        LOCKED,
+        "too many locks are in force"
+    );
     cluster.must(unshare("team"));
     cluster.delete("/other").expect("nothing is locked");
     cluster.relocate("/d", "/e").expect("nothing is locked");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -186,5 +190,5 @@ fn one_command_deletes_at_most_a_thousand_ended_locks() {
     cluster.must(share("/d", "cyd"));
     cluster.must(share("/d", "team"));
     assert_eq!(locks_of_bob(&cluster), 0);
-    cluster.sound();
+    cluster.assert_consistent();
 }

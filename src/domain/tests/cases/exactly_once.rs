@@ -1,9 +1,9 @@
 //! Changes that arrive twice, late or concurrently: they take effect once, and are judged by the state at their commit.
 
-use ringmaster_domain::rows::{Rotation, SweepKind, WrappedKey};
+use ringmaster_domain::rows::{SecretRotation, SweepKind, WrappedKey};
 use ringmaster_domain::terms::{Operation, Policy};
 use ringmaster_domain::{
-    Command, ContentId, HoldId, PolicyAsked, Proposal, RejectionKind, Schema, SecretId, ServerId, Sha256, UserId,
+    Command, ContentId, HoldId, PolicyUpdate, Proposal, RejectionKind, Schema, SecretId, ServerId, Sha256, UserId,
     command, query,
 };
 
@@ -11,10 +11,10 @@ use crate::cases::cluster::{ADA, BOB, Cluster};
 
 impl Cluster {
     pub(crate) fn raise_to_second_schema(&mut self) {
-        self.must(command::RaiseSchema { to: command::Raised(Schema::SECOND) }.into());
+        self.must(command::RaiseSchema { to: command::TargetSchema(Schema::SECOND) }.into());
     }
 
-    pub(crate) fn change_policy(&mut self, values: PolicyAsked) {
+    pub(crate) fn change_policy(&mut self, values: PolicyUpdate) {
         self.must(command::ChangePolicy { admin: ADA, values }.into());
     }
 }
@@ -38,12 +38,12 @@ fn request(cluster: &Cluster, user: UserId, command: Command) -> Result<(), Reje
 fn changes_of_different_policy_values_are_merged() {
     let mut cluster = at_second_schema();
     let before = query::policy(&cluster.store).expect("no fault");
-    cluster.change_policy(PolicyAsked { versions_keep: Some(7), ..PolicyAsked::default() });
-    cluster.change_policy(PolicyAsked { min_copies: Some(2), ..PolicyAsked::default() });
+    cluster.change_policy(PolicyUpdate { versions_keep: Some(7), ..PolicyUpdate::default() });
+    cluster.change_policy(PolicyUpdate { min_copies: Some(2), ..PolicyUpdate::default() });
     assert_eq!(query::policy(&cluster.store), Ok(Policy { versions_keep: 7, min_copies: Some(2), ..before }));
     for min_copies in [0, 6] {
-        let values = PolicyAsked { min_copies: Some(min_copies), ..PolicyAsked::default() };
-        assert_eq!(cluster.kind(command::ChangePolicy { admin: ADA, values }), RejectionKind::InvalidRequest);
+        let values = PolicyUpdate { min_copies: Some(min_copies), ..PolicyUpdate::default() };
+        assert_eq!(cluster.rejection_kind(command::ChangePolicy { admin: ADA, values }), RejectionKind::InvalidRequest);
     }
 }
 
@@ -68,7 +68,7 @@ fn the_admin_of_every_admin_command_is_judged_in_the_commit() {
         assert_eq!(request(&new, BOB, command.clone()), Err(RejectionKind::Forbidden), "{command:?}");
         assert_eq!(request(&old, BOB, command.clone()), Ok(()), "schema 1 applies as it always did: {command:?}");
     }
-    let change = command::ChangePolicy { admin: BOB, values: PolicyAsked::default() };
+    let change = command::ChangePolicy { admin: BOB, values: PolicyUpdate::default() };
     assert_eq!(request(&new, BOB, change.into()), Err(RejectionKind::Forbidden));
 }
 
@@ -78,22 +78,22 @@ fn a_rotation_never_goes_back_to_the_old_secret() {
     let mut cluster = at_second_schema();
     cluster.must(command::WrapKey { before: None, next: wrapped(1) }.into());
     cluster.must(command::RotateSecret { user: ADA }.into());
-    let next = Some(Rotation { to: Some(SecretId(2)) });
-    cluster.must(command::FollowRotation { before: Rotation { to: None }, next }.into());
+    let next = Some(SecretRotation { to: Some(SecretId(2)) });
+    cluster.must(command::FollowRotation { before: SecretRotation { to: None }, next }.into());
     cluster.must(command::WrapKey { before: Some(wrapped(1)), next: wrapped(2) }.into());
     let back = command::WrapKey { before: Some(wrapped(2)), next: wrapped(1) };
-    assert_eq!(cluster.kind(back), RejectionKind::StaleState);
+    assert_eq!(cluster.rejection_kind(back), RejectionKind::StaleState);
     assert_eq!(query::data_key(&cluster.store), Ok(Some(wrapped(2))));
 }
 
 #[test]
 fn a_finished_upload_is_remembered_after_its_file_is_gone() {
     let (mut cluster, id) = (at_second_schema(), ContentId(0xc0));
-    let stat = cluster.large(id, "/file", &[64, 3]);
-    cluster.delete_for_good("/file");
-    cluster.upkeep();
+    let stat = cluster.write_large(id, "/file", &[64, 3]);
+    cluster.delete_permanently("/file");
+    cluster.run_maintenance();
     let (remembered, size) = query::finished(&cluster.store, ADA, id).expect("no fault").expect("it is remembered");
     assert_eq!((remembered.file_id, size), (stat.file_id, 67));
     assert_eq!(query::finished(&cluster.store, BOB, id), Ok(None));
-    cluster.sound();
+    cluster.assert_consistent();
 }

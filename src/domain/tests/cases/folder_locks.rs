@@ -1,6 +1,6 @@
 //! Object lock on S3 folder objects.
 
-use ringmaster_domain::attributes::{Attributes, RetainUntil};
+use ringmaster_domain::attributes::{RetainUntil, VersionAttributes};
 use ringmaster_domain::rows::ObjectLockMode::{self, Compliance, Governance};
 use ringmaster_domain::rows::{BucketChange, FolderMetadata, ObjectLockSettings};
 use ringmaster_domain::{RejectionKind, Schema, WallTime, command};
@@ -14,7 +14,7 @@ const FOLDER: &str = "/b/d/folder";
 const FORBIDDEN: RejectionKind = RejectionKind::Forbidden;
 
 fn upgraded(mut cluster: Cluster) -> Cluster {
-    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+    cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) }.into());
     cluster
 }
 
@@ -24,7 +24,10 @@ fn bucket() -> Cluster {
 
 fn retained(mode: ObjectLockMode, days: u64) -> FolderMetadata {
     let retain_until = Some(RetainUntil::new(mode, WallTime(days * DAY)));
-    FolderMetadata { attributes: Attributes { retain_until, ..Attributes::default() }.kept(), ..Default::default() }
+    FolderMetadata {
+        attributes: VersionAttributes { retain_until, ..VersionAttributes::default() }.kept(),
+        ..Default::default()
+    }
 }
 
 fn remove(bypass_governance: bool) -> command::DeleteFolder {
@@ -33,7 +36,7 @@ fn remove(bypass_governance: bool) -> command::DeleteFolder {
 
 #[test]
 fn a_locked_folder_is_neither_deleted_nor_replaced() {
-    let attributes = Attributes { legal_hold: Some(true), ..Attributes::default() }.kept();
+    let attributes = VersionAttributes { legal_hold: Some(true), ..VersionAttributes::default() }.kept();
     for lock in [retained(Compliance, 9), retained(Governance, 9), FolderMetadata { attributes, ..Default::default() }]
     {
         let mut cluster = bucket();

@@ -28,21 +28,21 @@ fn a_conditional_deletion_spares_a_folder_object_that_was_replaced() {
     let mut cluster = Cluster::new();
     cluster.raise_to_second_schema();
     cluster.write("/d/file");
-    assert_eq!(cluster.kind(delete("/d", Some(0))), RejectionKind::VersionConflict, "it is implicit");
+    assert_eq!(cluster.rejection_kind(delete("/d", Some(0))), RejectionKind::VersionConflict, "it is implicit");
     cluster.must(put("/d", "a/first"));
     cluster.now = 5;
     cluster.must(put("/d", "a/second"));
-    assert_eq!(cluster.kind(delete("/d", Some(0))), RejectionKind::VersionConflict);
+    assert_eq!(cluster.rejection_kind(delete("/d", Some(0))), RejectionKind::VersionConflict);
     cluster.must(delete("/d", Some(5)));
     cluster.delete("/d/file").expect("ada may delete");
     assert!(query::stat(&cluster.store, ADA, &file("/d")).expect("no fault").is_err());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
 fn invalid_metadata_is_rejected() {
     let mut cluster = Cluster::new();
     cluster.raise_to_second_schema();
-    assert_eq!(cluster.kind(put("/d", "a\nb")), RejectionKind::InvalidRequest);
-    assert_eq!(cluster.kind(put("/d", &"a".repeat(256))), RejectionKind::InvalidRequest);
+    assert_eq!(cluster.rejection_kind(put("/d", "a\nb")), RejectionKind::InvalidRequest);
+    assert_eq!(cluster.rejection_kind(put("/d", &"a".repeat(256))), RejectionKind::InvalidRequest);
 }

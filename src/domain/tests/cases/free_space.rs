@@ -1,6 +1,6 @@
 //! Servers that are short of space erase garbage early, unless a read may still need it.
 
-use ringmaster_domain::plan::{Observed, Task};
+use ringmaster_domain::plan::{LeaderObservations, MaintenanceTask};
 use ringmaster_domain::{ClusterTime, CopyAt, ServerId, plan, query};
 
 use crate::cases::cluster::Cluster;
@@ -8,23 +8,23 @@ use crate::cases::cluster::Cluster;
 const MINUTE: u64 = 60_000;
 
 fn erasures(cluster: &Cluster, pressed: &[ServerId], unread_before: u64) -> Vec<CopyAt> {
-    let observed = Observed {
+    let observed = LeaderObservations {
         now: ClusterTime(cluster.now),
         room: 100,
         pressed: pressed.iter().copied().collect(),
         unread_before: ClusterTime(unread_before),
-        ..Observed::default()
+        ..LeaderObservations::default()
     };
     let tasks = plan(&cluster.store, &observed).expect("no fault in memory").tasks;
     tasks
         .into_iter()
-        .filter_map(|task| if let Task::Erase(copies) = task { Some(copies) } else { None })
+        .filter_map(|task| if let MaintenanceTask::Erase(copies) = task { Some(copies) } else { None })
         .flatten()
         .collect()
 }
 
 #[test]
-fn what_is_deleted_gives_way_where_room_is_wanted_and_no_read_needs_it() {
+fn unread_garbage_is_erased_early_when_space_is_low() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     cluster.write("/b");
@@ -35,7 +35,7 @@ fn what_is_deleted_gives_way_where_room_is_wanted_and_no_read_needs_it() {
     let second = cluster.now;
     cluster.now += MINUTE;
 
-    let upkeep = query::upkeep(&cluster.store).expect("no fault in memory");
+    let upkeep = query::backlog(&cluster.store).expect("no fault in memory");
     let servers: Vec<ServerId> = upkeep.to_delete.keys().copied().collect();
     assert!(servers.len() >= 2, "{upkeep:?}");
     assert_eq!(upkeep.to_delete.values().map(|listed| listed.copies).sum::<u64>(), 4);

@@ -8,19 +8,19 @@ use ringmaster_domain::{
 };
 
 use crate::cases::backup::{restore, rows_of, seal};
-use crate::cases::cluster::{ADA, BOB, Cluster, Counted, file};
+use crate::cases::cluster::{ADA, BOB, Cluster, CountingStore, file};
 
 fn join(group: &str, username: &str) -> Command {
     let (group, username) = (group.to_owned(), username.to_owned());
     command::SetGroupMember { user: ADA, group, username, manager: false }.into()
 }
 
-fn hers(path: &str) -> FileRef {
+fn of_ada(path: &str) -> FileRef {
     FileRef::Path(PathRef { owner: Some("ada".to_owned()), path: FilePath::parse(path).expect("a path") })
 }
 
-fn reads(cluster: &Cluster, user: UserId, path: &str) -> bool {
-    query::stat(&cluster.store, user, &hers(path)).expect("no fault").is_ok()
+fn can_read(cluster: &Cluster, user: UserId, path: &str) -> bool {
+    query::stat(&cluster.store, user, &of_ada(path)).expect("no fault").is_ok()
 }
 
 fn rows(cluster: &Cluster, table: Table) -> usize {
@@ -60,12 +60,12 @@ fn groups_are_bounded_and_removing_the_largest_is_one_command() {
     }
     cluster.group("last", &["bob"]);
     assert_eq!(refused(&mut cluster, join("last", "user0")), RejectionKind::TooManyRequests);
-    cluster.sound();
+    cluster.assert_consistent();
 
     cluster.must(command::RemoveGroup { user: ADA, name: "large".to_owned() }.into());
     assert!(cluster.touched < 1100, "{}", cluster.touched);
     assert_eq!((rows(&cluster, Table::Grants), rows(&cluster, Table::GroupsOf)), (0, 2));
-    cluster.sound();
+    cluster.assert_consistent();
     for number in 0..900 {
         cluster.must(command::AddGroup { user: ADA, name: format!("g{number}") }.into());
     }
@@ -76,15 +76,15 @@ fn groups_are_bounded_and_removing_the_largest_is_one_command() {
 /// Listing a share costs a user without groups one extra read, whatever its size. A user in many groups pays at most
 /// one lookup of each entry's grants.
 #[test]
-fn rights_by_groups_cost_next_to_nothing() {
+fn group_permissions_cost_few_reads() {
     let mut cluster = Cluster::new();
     for number in 0..200 {
         cluster.write(&format!("/d/{number}"));
     }
     cluster.share("/d", "bob");
     let list = |cluster: &Cluster| {
-        let store = Counted { store: &cluster.store, reads: Cell::new(0) };
-        let page = query::list(&store, BOB, &hers("/d"), None, 1000).expect("no fault").expect("he may read it");
+        let store = CountingStore { store: &cluster.store, reads: Cell::new(0) };
+        let page = query::list(&store, BOB, &of_ada("/d"), None, 1000).expect("no fault").expect("he may read it");
         assert_eq!(page.stats.len(), 200);
         store.reads.get()
     };
@@ -101,7 +101,7 @@ fn rights_by_groups_cost_next_to_nothing() {
 }
 
 #[test]
-fn who_manages_a_group_gives_up_what_was_shared_with_it() {
+fn group_manager_can_leave_the_groups_share() {
     let mut cluster = Cluster::new();
     cluster.signup("eve");
     let eve = UserId(3);
@@ -111,7 +111,7 @@ fn who_manages_a_group_gives_up_what_was_shared_with_it() {
     cluster.group("editors", &["bob"]);
     cluster.share("/a", "editors");
     let leave = |user, path: &str, group: Option<&str>| {
-        Command::from(command::LeaveShare { user, file: hers(path), group: group.map(str::to_owned) })
+        Command::from(command::LeaveShare { user, file: of_ada(path), group: group.map(str::to_owned) })
     };
     assert_eq!(refused(&mut cluster, leave(BOB, "/a", None)), RejectionKind::NotFound, "it is the group's");
     assert_eq!(refused(&mut cluster, leave(BOB, "/a", Some("editors"))), RejectionKind::Forbidden);
@@ -122,12 +122,12 @@ fn who_manages_a_group_gives_up_what_was_shared_with_it() {
     let hidden = cluster.run(leave(BOB, "/b", Some("editors"))).expect_err("it is not shared");
     assert_eq!(missing, hidden, "nobody learns what is there");
     cluster.must(leave(BOB, "/a", Some("editors")));
-    assert!(!reads(&cluster, BOB, "/a"));
-    cluster.sound();
+    assert!(!can_read(&cluster, BOB, "/a"));
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_removed_account_is_in_no_group_from_that_entry_on() {
+fn removed_account_leaves_its_groups_immediately() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     cluster.group("editors", &["ada", "bob"]);
@@ -137,7 +137,7 @@ fn a_removed_account_is_in_no_group_from_that_entry_on() {
     let members = query::group_members(&cluster.store, ADA, "editors").expect("no fault").expect("she is in it");
     assert_eq!(members.into_iter().map(|member| member.username).collect::<Vec<_>>(), ["ada"]);
     assert_eq!(refused(&mut cluster, join("editors", "bob")), RejectionKind::NotFound);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -158,19 +158,19 @@ fn a_restored_cluster_has_the_groups() {
         new.must(restore(backup, rows.clone(), &old));
     }
     new.must(seal(backup, &old));
-    new.sound();
-    assert!(reads(&new, BOB, "/d"));
+    new.assert_consistent();
+    assert!(can_read(&new, BOB, "/d"));
     // Neither ids nor names are reused.
     new.group("fresh", &["bob"]);
     assert_eq!(
         refused(&mut new, command::AddGroup { user: ADA, name: "idle".to_owned() }.into()),
         RejectionKind::AlreadyExists
     );
-    new.sound();
+    new.assert_consistent();
 }
 
 #[test]
-fn a_backup_with_groups_that_no_cluster_has_is_refused() {
+fn restore_rejects_invalid_groups() {
     let mut old = Cluster::new();
     old.group("editors", &["ada", "bob"]);
     let (rows, _) = rows_of(&old.store);

@@ -1,27 +1,29 @@
 //! Measuring redundancy from the records.
 
-use ringmaster_domain::health::{self, DataAmount, Measurement, RedundancyReport, Scan, ScanPage};
+use ringmaster_domain::health::{
+    self, DataAmount, RedundancyMeasurement, RedundancyReport, RedundancyScan, RedundancyScanPage,
+};
 use ringmaster_domain::rows::SweepKind;
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{BlobId, ContentId, CopyAt, CopyId, Epoch, Schema, ServerId, Sha256, command, query};
 
-use crate::cases::backup::{put, restore, rows_of, seal, stored};
-use crate::cases::cluster::{ADA, Cluster, Counted, at};
+use crate::cases::backup::{new_content_for, put, restore, rows_of, seal};
+use crate::cases::cluster::{ADA, Cluster, CountingStore, at};
 
 fn report(cluster: &Cluster) -> RedundancyReport {
     health::report(&cluster.store, None).unwrap()
 }
 
-fn finish(mut scan: Scan, cluster: &Cluster, rows: usize) -> Measurement {
+fn finish(mut scan: RedundancyScan, cluster: &Cluster, rows: usize) -> RedundancyMeasurement {
     loop {
-        if let Some(measurement) = scan.add(ScanPage::read(&cluster.store, scan.position(), rows).unwrap()) {
+        if let Some(measurement) = scan.add(RedundancyScanPage::read(&cluster.store, scan.position(), rows).unwrap()) {
             return measurement;
         }
     }
 }
 
-fn measure(cluster: &Cluster) -> Measurement {
-    finish(Scan::default(), cluster, 2)
+fn measure(cluster: &Cluster) -> RedundancyMeasurement {
+    finish(RedundancyScan::default(), cluster, 2)
 }
 
 fn stop(cluster: &mut Cluster, server: u64) {
@@ -50,7 +52,7 @@ fn with_files(count: usize) -> Cluster {
 fn each_file_on_dead_servers_counts_once_at_any_page_size() {
     let mut cluster = with_files(1);
     set_copies(&mut cluster, 2);
-    cluster.large(ContentId(5_000), "/large", &[64, 64, 10]);
+    cluster.write_large(ContentId(5_000), "/large", &[64, 64, 10]);
     cluster.in_parts(crate::cases::parts::ID, "/parts", &[(1, 10), (2, 10), (3, 10)]);
     assert_eq!((report(&cluster).short_files(), report(&cluster).weakest.machines), (0, 2));
     let all = DataAmount { files: 3, bytes: 178 };
@@ -60,12 +62,15 @@ fn each_file_on_dead_servers_counts_once_at_any_page_size() {
     stop(&mut cluster, 2);
     assert_eq!(report(&cluster).unreadable(), all);
     for rows in 1..10 {
-        assert_eq!(finish(Scan::default(), &cluster, rows).report_at(&cluster.store).unwrap(), report(&cluster));
+        assert_eq!(
+            finish(RedundancyScan::default(), &cluster, rows).report_at(&cluster.store).unwrap(),
+            report(&cluster)
+        );
     }
 
-    cluster.delete_for_good("/large");
-    cluster.delete_for_good("/parts");
-    cluster.upkeep();
+    cluster.delete_permanently("/large");
+    cluster.delete_permanently("/parts");
+    cluster.run_maintenance();
     assert_eq!(report(&cluster).unreadable(), DataAmount { files: 1, bytes: 10 });
 }
 
@@ -78,7 +83,7 @@ fn copies_that_no_server_can_take_are_reported_but_not_queued() {
 }
 
 #[test]
-fn good_news_survives_writes_but_no_loss() {
+fn healthy_measurement_survives_writes_but_not_losses() {
     let mut cluster = with_files(3);
     let measurement = measure(&cluster);
     cluster.write("/later");
@@ -90,8 +95,8 @@ fn good_news_survives_writes_but_no_loss() {
         |cluster| [1, 2].into_iter().for_each(|copies| set_copies(cluster, copies)),
     ];
     for event in events {
-        let (mut cluster, mut overtaken) = (cluster.clone(), Scan::default());
-        assert!(overtaken.add(ScanPage::read(&cluster.store, None, 1).unwrap()).is_none());
+        let (mut cluster, mut overtaken) = (cluster.clone(), RedundancyScan::default());
+        assert!(overtaken.add(RedundancyScanPage::read(&cluster.store, None, 1).unwrap()).is_none());
         event(&mut cluster);
         for outdated in [&measurement, &finish(overtaken, &cluster, 1)] {
             let found = outdated.report_at(&cluster.store).unwrap();
@@ -101,7 +106,7 @@ fn good_news_survives_writes_but_no_loss() {
 }
 
 #[test]
-fn a_short_write_outdates_good_news() {
+fn short_write_invalidates_a_healthy_measurement() {
     let mut cluster = with_files(1);
     cluster.must(command::ServerFull { server_id: ServerId(2), epoch: Epoch(1), full: true }.into());
     let measurement = measure(&cluster);
@@ -114,15 +119,15 @@ fn a_short_write_outdates_good_news() {
 }
 
 #[test]
-fn bad_news_lasts_as_long_as_its_cause() {
+fn unhealthy_measurement_lasts_as_long_as_its_cause() {
     let mut cluster = with_files(3);
     damage(&mut cluster, 1);
     damage(&mut cluster, 2);
     let measurement = measure(&cluster);
     cluster.server(3);
     assert_eq!(measurement.report_at(&cluster.store).unwrap().unreadable().files, 1);
-    cluster.delete_for_good("/0");
-    cluster.upkeep();
+    cluster.delete_permanently("/0");
+    cluster.run_maintenance();
     assert_eq!(measurement.report_at(&cluster.store).unwrap().unreadable().files, 0);
 }
 
@@ -130,7 +135,7 @@ fn bad_news_lasts_as_long_as_its_cause() {
 fn a_large_index_is_unknown_until_scanned_and_is_not_read_for_a_request() {
     let cluster = with_files(health::page_rows() + 1);
     assert!(!report(&cluster).is_current);
-    let (measurement, store) = (finish(Scan::default(), &cluster, 500), Counted::new(&cluster.store));
+    let (measurement, store) = (finish(RedundancyScan::default(), &cluster, 500), CountingStore::new(&cluster.store));
     assert!(health::report(&store, Some(&measurement)).unwrap().is_current);
     assert!(store.reads.get() < 10);
 }
@@ -139,18 +144,18 @@ fn a_large_index_is_unknown_until_scanned_and_is_not_read_for_a_request() {
 fn restored_with_one_copy(schemas: &[Schema]) -> Cluster {
     let (old, mut new, backup) = (with_files(3), Cluster::unused(), Sha256([7; 32]));
     for schema in schemas {
-        new.must(command::RaiseSchema { to: command::Raised(*schema) }.into());
+        new.must(command::RaiseSchema { to: command::TargetSchema(*schema) }.into());
     }
     new.server(1);
     new.server(2);
     set_copies(&mut new, 1);
-    while let Some((kind, sweep)) = query::upkeep(&new.store).unwrap().sweeps.pop() {
+    while let Some((kind, sweep)) = query::backlog(&new.store).unwrap().sweeps.pop() {
         let since = sweep.since;
         new.must(command::AdvanceSweep { kind, since, through: None, done: true, short: false, owed: vec![] }.into());
     }
     let (rows, contents) = rows_of(&old.store);
     for content in &contents {
-        let blob = stored(&mut new, &content.1);
+        let blob = new_content_for(&mut new, &content.1);
         new.must(put(backup, content, blob));
     }
     new.must(restore(backup, rows, &old));
@@ -167,7 +172,7 @@ fn a_restore_that_raises_copies_starts_the_sweep() {
 #[test]
 fn the_audit_finds_what_a_restore_at_schema_2_left_short() {
     let cluster = restored_with_one_copy(&[Schema::SECOND]);
-    let maintenance = query::upkeep(&cluster.store).unwrap();
+    let maintenance = query::backlog(&cluster.store).unwrap();
     assert_eq!((maintenance.pending(), maintenance.sweeps.len()), (0, 0));
     assert_eq!((report(&cluster).last_copy().files, report(&cluster).pending(&maintenance)), (3, 3));
     assert!(measure(&cluster).has_unqueued());

@@ -1,6 +1,6 @@
 //! Imported access keys and the manage right.
 
-use ringmaster_domain::rows::{LinkTerms, ProgramKey};
+use ringmaster_domain::rows::{AccessKeyRow, LinkTerms};
 use ringmaster_domain::{AccessKey, Permission, RejectionKind, command, query};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, file};
@@ -8,7 +8,7 @@ use crate::cases::cluster::{ADA, BOB, Cluster, file};
 fn import(id: &str) -> command::MakeKey {
     command::MakeKey {
         user: ADA,
-        access_key: ProgramKey::key_of(id).unwrap_or(AccessKey(1)),
+        access_key: AccessKeyRow::key_of(id).unwrap_or(AccessKey(1)),
         name: "moved".to_owned(),
         bound_to: None,
         permission: Permission::Write,
@@ -37,8 +37,8 @@ fn an_imported_key_keeps_its_id_and_belongs_to_one_user() {
 /// Stored keys depend on this mapping.
 #[test]
 fn the_row_key_of_an_id_is_stable() {
-    assert_eq!(ProgramKey::key_of(&AccessKey(7).to_string()), Some(AccessKey(7)));
-    assert_eq!(ProgramKey::key_of("minioadmin"), AccessKey::parse("db9de2c15da58673788bb716e09a819c"));
+    assert_eq!(AccessKeyRow::key_of(&AccessKey(7).to_string()), Some(AccessKey(7)));
+    assert_eq!(AccessKeyRow::key_of("minioadmin"), AccessKey::parse("db9de2c15da58673788bb716e09a819c"));
 }
 
 #[test]

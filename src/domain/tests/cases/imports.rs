@@ -1,6 +1,6 @@
 //! Imported versions keep their dates, are added once, and gain no exemption from object lock.
 
-use ringmaster_domain::attributes::{Attributes, Origin, Predecessor};
+use ringmaster_domain::attributes::{ImportOrigin, ImportPredecessor, VersionAttributes};
 use ringmaster_domain::rows::{BucketChange, DefaultLock, ObjectLockMode, ObjectLockSettings, VersionId};
 use ringmaster_domain::{Permission, RejectionKind, Schema, WallTime, command};
 
@@ -12,23 +12,23 @@ const KEY: &str = "/b/d/k";
 
 fn bucket(settings: Vec<BucketChange>) -> Cluster {
     let mut cluster = with_bucket(ADA, settings);
-    cluster.step(command::RaiseSchema { to: command::Raised(Schema::THIRD) });
+    cluster.step(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) });
     cluster.pass_time(100 * DAY);
     cluster
 }
 
 /// An origin that follows the key's latest version.
-fn origin(cluster: &Cluster, date: u64, is_null: bool) -> Option<Origin> {
-    let follows = cluster.version_of(KEY, None).map(|latest| Predecessor {
+fn origin(cluster: &Cluster, date: u64, is_null: bool) -> Option<ImportOrigin> {
+    let follows = cluster.version_of(KEY, None).map(|latest| ImportPredecessor {
         version: (latest.id != VersionId::Null).then_some(latest.etag.version),
         modified_at: latest.stat.modified_at,
     });
-    Some(Origin { modified_at: WallTime(date), etag: "ab-2".to_owned(), is_null, follows, receipt: None })
+    Some(ImportOrigin { modified_at: WallTime(date), etag: "ab-2".to_owned(), is_null, follows, receipt: None })
 }
 
 fn write(cluster: &mut Cluster, date: u64, is_null: bool) -> command::Write {
     let origin = origin(cluster, date, is_null);
-    cluster.object(KEY, 1, Attributes { origin, ..Attributes::default() })
+    cluster.object(KEY, 1, VersionAttributes { origin, ..VersionAttributes::default() })
 }
 
 fn marker(cluster: &Cluster, date: u64) -> command::DeleteObject {
@@ -60,7 +60,7 @@ fn versions_and_markers_keep_their_dates_and_are_added_once() {
 
         let mut empty = backup::new_cluster();
         empty.raise_to_second_schema();
-        empty.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+        empty.must(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) }.into());
         assert_eq!(dates(&cluster.restored_into(empty)), [6, 5, 4, 3, 2, 1]);
     }
 }
@@ -93,9 +93,9 @@ fn only_the_owner_with_manage_states_an_origin() {
     assert_eq!(cluster.refused_by(plain, deletion), RejectionKind::Forbidden);
     let by_bob = command::Write { user: BOB, at: of("ada", KEY), ..by_bob };
     assert_eq!(cluster.refusal_of(by_bob), RejectionKind::Forbidden);
-    cluster.by(manage, by_manage).expect("the key has the right");
+    cluster.run_with_key(manage, by_manage).expect("the key has the right");
 
-    cluster.by(plain, command::CopyFile::new(ADA, file(KEY), at("/b/copy"))).expect("a copy has no origin");
+    cluster.run_with_key(plain, command::CopyFile::new(ADA, file(KEY), at("/b/copy"))).expect("a copy has no origin");
     assert_ne!(cluster.version_of("/b/copy", None).expect("it was copied").stat.modified_at, WallTime(1));
 }
 
@@ -114,8 +114,8 @@ fn a_stated_date_does_not_shorten_the_default_lock() {
 #[test]
 fn a_repeated_write_does_not_revive_an_erased_key() {
     let mut cluster = bucket(Vec::new());
-    let origin = origin(&cluster, 1, true).map(|origin| Origin { receipt: Some(7), ..origin });
-    let attributes = Attributes { origin, ..Attributes::default() };
+    let origin = origin(&cluster, 1, true).map(|origin| ImportOrigin { receipt: Some(7), ..origin });
+    let attributes = VersionAttributes { origin, ..VersionAttributes::default() };
     let first = cluster.object(KEY, 1, attributes.clone());
     cluster.step(first);
     cluster.step(delete_object(KEY, None));

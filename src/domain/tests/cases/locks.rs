@@ -7,7 +7,7 @@ use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
 
 const MAC: Sha256 = Sha256([4; 32]);
 
-fn kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
+fn rejection_kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
     cluster.run(command.into()).expect_err("it is refused").kind
 }
 
@@ -27,20 +27,20 @@ fn lock(cluster: &mut Cluster, user: UserId, id: FileId) -> LockProof {
 fn update(cluster: &mut Cluster, user: UserId, id: FileId, lock: Option<LockProof>) -> Result<(), RejectionKind> {
     let content = cluster.content();
     let update = command::Update { user, file: FileRef::Id(id), content, precondition: None, lock };
-    cluster.run(update.into()).map(drop).map_err(|no| no.kind)
+    cluster.run(update.into()).map(drop).map_err(|rejection| rejection.kind)
 }
 
 fn id_of(cluster: &Cluster, path: &str) -> FileId {
     query::stat(&cluster.store, ADA, &file(path)).expect("no fault").expect("it is there").file_id
 }
 
-fn shown(cluster: &Cluster, path: &str) -> Option<Fence> {
+fn current_fence(cluster: &Cluster, path: &str) -> Option<Fence> {
     let stat = query::stat(&cluster.store, ADA, &file(path)).expect("no fault").expect("it is there");
     stat.lock.map(|lock| lock.fence)
 }
 
 #[test]
-fn a_token_that_is_sent_has_to_be_that_of_a_lock_that_stands() {
+fn presented_token_must_match_an_active_lock() {
     let mut cluster = Cluster::new();
     let id = cluster.write("/a").file_id;
     let never = LockProof { fence: Fence(1), mac_hash: MAC };
@@ -66,11 +66,11 @@ fn a_token_that_is_sent_has_to_be_that_of_a_lock_that_stands() {
     assert_eq!(update(&mut cluster, ADA, id, Some(token)), Err(RejectionKind::Locked));
     for command in late {
         let command: Command = command;
-        assert_eq!(kind(&mut cluster, command), RejectionKind::Locked);
+        assert_eq!(rejection_kind(&mut cluster, command), RejectionKind::Locked);
     }
     let asked = query::access(&cluster.store, ADA, id, query::AccessMode::Write, Some(&token)).expect("no fault");
     assert!(!asked.allowed, "services are told the same");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 fn delete(path: &str, break_locks: bool, lock: Option<LockProof>) -> command::Delete {
@@ -79,7 +79,7 @@ fn delete(path: &str, break_locks: bool, lock: Option<LockProof>) -> command::De
 }
 
 #[test]
-fn a_lock_goes_with_the_right_to_write_and_does_not_come_back() {
+fn lock_ends_permanently_with_write_access() {
     type Loss = fn(&mut Cluster);
     let losses: [Loss; 3] = [
         |cluster| {
@@ -97,17 +97,17 @@ fn a_lock_goes_with_the_right_to_write_and_does_not_come_back() {
         assert_eq!(update(&mut cluster, ADA, id, None), Err(RejectionKind::Locked));
         lose(&mut cluster);
         if position == 2 {
-            assert_eq!(shown(&cluster, "/d/a"), Some(token.fence), "the right is there, and so is the lock");
+            assert_eq!(current_fence(&cluster, "/d/a"), Some(token.fence), "the right is there, and so is the lock");
             continue;
         }
-        assert_eq!(shown(&cluster, "/d/a"), None);
+        assert_eq!(current_fence(&cluster, "/d/a"), None);
         assert!(query::locks(&cluster.store, BOB, None, 10).expect("no fault").expect("bob").locks.is_empty());
         update(&mut cluster, ADA, id, None).expect("it is locked no more");
         share(&mut cluster, "/d", Permission::Write);
         assert_eq!(update(&mut cluster, BOB, id, Some(token)), Err(RejectionKind::Locked), "it does not come back");
         let mine = lock(&mut cluster, ADA, id);
         assert!(mine.fence > token.fence);
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -132,9 +132,9 @@ fn a_new_grant_does_not_revive_a_lock_on_a_directory() {
         lose(&mut cluster);
         update(&mut cluster, ADA, id, None).expect("it is locked no more");
         share(&mut cluster, "/d", Permission::Write);
-        assert_eq!(shown(&cluster, "/d/e"), None);
+        assert_eq!(current_fence(&cluster, "/d/e"), None);
         assert_eq!(update(&mut cluster, BOB, id, Some(token)), Err(RejectionKind::Locked));
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -150,19 +150,19 @@ fn a_directory_stays_while_others_hold_locks_below_it() {
     assert!(refusal.kind == RejectionKind::Locked && refusal.detail.contains("e/a"), "{refusal:?}");
     assert_eq!(cluster.relocate("/d", "/f").expect_err("bob works there").kind, RejectionKind::Locked);
     cluster.delete("/other").expect("nobody works there");
-    cluster.sound();
+    cluster.assert_consistent();
     // A writer who is not the owner cannot break a lock.
     share(&mut cluster, "/", Permission::Write);
     let spot = PathRef { owner: Some("ada".to_owned()), ..at("/f") };
     let from = FileRef::Path(PathRef { owner: Some("ada".to_owned()), ..at("/d") });
     let theirs = command::Move { break_locks: true, ..command::Move::new(BOB, from, spot) };
-    assert_eq!(kind(&mut cluster, theirs), RejectionKind::Forbidden);
+    assert_eq!(rejection_kind(&mut cluster, theirs), RejectionKind::Forbidden);
     let moved = command::Move { break_locks: true, ..command::Move::new(ADA, file("/d"), at("/f")) };
     cluster.must(moved.into());
-    assert_eq!(shown(&cluster, "/f/e/a"), Some(token.fence), "a lock goes along with its file");
+    assert_eq!(current_fence(&cluster, "/f/e/a"), Some(token.fence), "a lock goes along with its file");
     cluster.must(delete("/f", true, None).into());
     assert_eq!(update(&mut cluster, BOB, id, Some(token)), Err(RejectionKind::NotFound));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -174,10 +174,14 @@ fn an_owner_and_an_admin_can_break_a_lock() {
     share(&mut cluster, "/a", Permission::Write);
     let token = lock(&mut cluster, BOB, id);
     let broken = |user, file| command::BreakLock { user, file };
-    assert_eq!(kind(&mut cluster, broken(BOB, FileRef::Id(id))), RejectionKind::Forbidden);
-    assert_eq!(kind(&mut cluster, broken(cyd, FileRef::Id(id))), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, broken(BOB, FileRef::Id(id))), RejectionKind::Forbidden);
+    assert_eq!(rejection_kind(&mut cluster, broken(cyd, FileRef::Id(id))), RejectionKind::NotFound);
     cluster.must(broken(ADA, file("/a")).into());
-    assert_eq!(kind(&mut cluster, broken(ADA, file("/a"))), RejectionKind::NotFound, "there is none any more");
+    assert_eq!(
+        rejection_kind(&mut cluster, broken(ADA, file("/a"))),
+        RejectionKind::NotFound,
+        "there is none any more"
+    );
     assert_eq!(update(&mut cluster, BOB, id, Some(token)), Err(RejectionKind::Locked));
     // As an admin, Ada can break a lock in Bob's tree although she has no access to it.
     let content = cluster.content();
@@ -186,5 +190,5 @@ fn an_owner_and_an_admin_can_break_a_lock() {
     lock(&mut cluster, BOB, stat.file_id);
     let theirs = FileRef::Path(PathRef { owner: Some("bob".to_owned()), ..at("/mine") });
     cluster.must(broken(ADA, theirs).into());
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -2,7 +2,9 @@
 
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::rows::SweepKind;
-use ringmaster_domain::terms::{MAX_COPIES_LISTED, MAX_REHOMES, NewContent, NewHome, Policy, Receipt, Slot};
+use ringmaster_domain::terms::{
+    MAX_COPIES_LISTED, MAX_REHOMES, NewContent, Policy, Receipt, ReplicaSetChange, ReplicaSlot,
+};
 use ringmaster_domain::{
     BlobId, ClusterTime, Command, CopyAt, CopyId, Epoch, ExtentAt, RejectionKind, ServerId, Sha256, command, query,
 };
@@ -63,7 +65,7 @@ fn refused(cluster: &mut Cluster, command: Command) {
 }
 
 #[test]
-fn the_death_and_the_return_of_a_server_cost_the_same_however_many_files_it_held() {
+fn server_failure_and_return_have_constant_cost() {
     let touched = [0, 700].map(|files| {
         let (mut cluster, _) = filled(files);
         let mut touched = Vec::new();
@@ -88,7 +90,7 @@ fn the_death_and_the_return_of_a_server_cost_the_same_however_many_files_it_held
             cluster.must(command);
             touched.push(cluster.touched);
         }
-        cluster.sound();
+        cluster.assert_consistent();
         touched
     });
     assert_eq!(touched[0], touched[1]);
@@ -96,13 +98,13 @@ fn the_death_and_the_return_of_a_server_cost_the_same_however_many_files_it_held
 }
 
 #[test]
-fn a_batch_of_records_gets_all_its_copies_anew() {
+fn rehome_batch_replaces_all_copies() {
     let (mut cluster, files) = filled(MAX_REHOMES as u64 + 1);
-    let change = |(position, file): (u64, &ExtentAt)| NewHome {
+    let change = |(position, file): (u64, &ExtentAt)| ReplicaSetChange {
         at: *file,
         blob_id: copy(1, position).blob_id,
         placement_rev: 1,
-        slots: (6..=10).map(|server| Slot::Made(receipt(server, 7777))).collect(),
+        slots: (6..=10).map(|server| ReplicaSlot::Made(receipt(server, 7777))).collect(),
     };
     let changes: Vec<_> = (0..).zip(&files).map(change).collect();
     refused(&mut cluster, Command::Rehome(command::Rehome { changes: changes.clone() }));
@@ -110,32 +112,32 @@ fn a_batch_of_records_gets_all_its_copies_anew() {
     let outcome = cluster.must(Command::Rehome(command::Rehome { changes: changes[1..].to_vec() }));
     assert_eq!(outcome, Outcome::Rehomed { refused: Vec::new() });
     assert!(cluster.touched <= MAX_ROWS, "{}", cluster.touched);
-    cluster.sound();
+    cluster.assert_consistent();
     // On a retry, every change finds a newer revision.
     let outcome = cluster.must(Command::Rehome(command::Rehome { changes: changes[1..].to_vec() }));
     assert_eq!(outcome, Outcome::Rehomed { refused: (0..MAX_REHOMES as u32).collect() });
 }
 
 #[test]
-fn a_change_names_one_to_five_copies_each_on_another_server() {
+fn rehome_needs_one_to_five_distinct_servers() {
     let (mut cluster, files) = filled(1);
-    let mut tries = |slots: Vec<Slot>| {
-        let change = NewHome { at: files[0], blob_id: copy(1, 0).blob_id, placement_rev: 1, slots };
+    let mut tries = |slots: Vec<ReplicaSlot>| {
+        let change = ReplicaSetChange { at: files[0], blob_id: copy(1, 0).blob_id, placement_rev: 1, slots };
         cluster.must(Command::Rehome(command::Rehome { changes: vec![change] }))
             == Outcome::Rehomed { refused: vec![0] }
     };
-    let kept = |servers: &[u64]| servers.iter().map(|id| Slot::Kept(ServerId(*id))).collect::<Vec<_>>();
+    let kept = |servers: &[u64]| servers.iter().map(|id| ReplicaSlot::Kept(ServerId(*id))).collect::<Vec<_>>();
     assert!(tries(Vec::new()), "none");
     assert!(tries(kept(&[1, 2, 3, 4])), "one fewer than there were");
     assert!(tries(kept(&[1, 2, 3, 4, 4])), "one twice");
     assert!(tries(kept(&[1, 2, 3, 4, 6])), "one that is not there");
-    assert!(tries([kept(&[1, 2, 3, 4, 5]), vec![Slot::Made(receipt(6, 1))]].concat()), "six");
+    assert!(tries([kept(&[1, 2, 3, 4, 5]), vec![ReplicaSlot::Made(receipt(6, 1))]].concat()), "six");
     assert!(!tries(kept(&[5, 4, 3, 2, 1])), "the same in another order");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn copies_are_listed_reported_and_entered_as_gone_in_batches() {
+fn copies_are_condemned_reported_and_deleted_in_batches() {
     let most = MAX_COPIES_LISTED as u64;
     let (mut cluster, _) = filled(most + 1);
     let named: Vec<_> = (0..=most).map(|file| copy(1, file)).collect();
@@ -152,7 +154,7 @@ fn copies_are_listed_reported_and_entered_as_gone_in_batches() {
     let mut rows = |command, expected| {
         assert_eq!(cluster.must(command), Outcome::Progress { rows: expected, more: false });
         assert!(cluster.touched <= MAX_ROWS, "{}", cluster.touched);
-        cluster.sound();
+        cluster.assert_consistent();
     };
     rows(Command::Condemn(command::Condemn { copies: named[1..].to_vec() }), 0);
     rows(Command::Condemn(command::Condemn { copies: orphans[1..].to_vec() }), 250);
@@ -163,7 +165,7 @@ fn copies_are_listed_reported_and_entered_as_gone_in_batches() {
 }
 
 #[test]
-fn a_walk_owes_so_many_files_at_once() {
+fn sweep_queues_a_limited_number_of_repairs_per_step() {
     let (mut cluster, files) = filled(MAX_COPIES_LISTED as u64 + 1);
     cluster.must(Command::SetPolicy(command::SetPolicy(Policy {
         copies: 3,
@@ -186,7 +188,7 @@ fn a_walk_owes_so_many_files_at_once() {
     refused(&mut cluster, advance(&files));
     cluster.must(advance(&files[1..]));
     assert!(cluster.touched <= MAX_ROWS, "{}", cluster.touched);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// A late commit must not reference a deleted copy, so the garbage row stays as long as a receipt is valid.
@@ -216,5 +218,5 @@ fn a_garbage_row_outlives_every_receipt_of_its_copy() {
     cluster.must(Command::Expire(command::Expire { limit: 100 }));
     let late = cluster.run(Command::Write(command::Write::new(ADA, at("/late"), content)));
     assert_eq!(late.expect_err("its receipts are too old").kind, RejectionKind::StaleReceipt);
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -2,7 +2,7 @@
 
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::Property;
-use ringmaster_domain::terms::{FileRef, LockProof, NewContent, NewLock, PathRef, Policy, Replace};
+use ringmaster_domain::terms::{FileRef, LockProof, NewContent, NewLock, PathRef, Policy, ReplaceConditions};
 use ringmaster_domain::{Outcome, Permission, RejectionKind, Sha256, UserId, Version, command, query};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
@@ -17,7 +17,7 @@ fn cluster() -> Cluster {
 fn write(cluster: &mut Cluster, path: &str, sizes: &[u64]) {
     for size in sizes {
         let write = command::Write::new(ADA, at(path), NewContent { size: *size, ..cluster.content() });
-        cluster.must(command::Write { replace: Some(Replace::default()), ..write }.into());
+        cluster.must(command::Write { replace: Some(ReplaceConditions::default()), ..write }.into());
     }
 }
 
@@ -27,7 +27,7 @@ fn of_ada(path: &str) -> PathRef {
 
 fn over(user: UserId, from: &str, to: &str) -> command::Move {
     let plain = command::Move::new(user, FileRef::Path(of_ada(from)), of_ada(to));
-    command::Move { replace: Some(Replace::default()), as_version: true, ..plain }
+    command::Move { replace: Some(ReplaceConditions::default()), as_version: true, ..plain }
 }
 
 fn refusal(cluster: &mut Cluster, moved: command::Move) -> RejectionKind {
@@ -68,7 +68,7 @@ fn the_destination_keeps_its_identity_and_gets_the_properties_of_the_source() {
     let Outcome::Locked { file_id, fence, .. } = cluster.must(lock.into()) else { panic!("not locked") };
 
     assert_eq!(refusal(&mut cluster, over(ADA, "/temporary/new", "/doc")), RejectionKind::Locked);
-    let replace = Some(Replace { precondition: None, lock: Some(LockProof { fence, mac_hash }) });
+    let replace = Some(ReplaceConditions { precondition: None, lock: Some(LockProof { fence, mac_hash }) });
     cluster.must(command::Move { replace, ..over(ADA, "/temporary/new", "/doc") }.into());
 
     let saved = stat(&cluster, BOB, "/doc").expect("it is still shared");
@@ -78,7 +78,7 @@ fn the_destination_keeps_its_identity_and_gets_the_properties_of_the_source() {
     assert_eq!(properties.properties, property("/temporary/new"));
     assert!(stat(&cluster, ADA, "/temporary/new").is_none());
     assert!(trash(&cluster).entries.is_empty(), "an empty placeholder is no history");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -93,13 +93,13 @@ fn the_history_of_the_source_goes_to_the_trash_even_above_the_quota() {
     cluster.must(over(ADA, "/new", "/doc").into());
     assert_eq!(query::usage(&cluster.store, ADA).expect("no fault"), before);
     assert_eq!(sizes(&cluster, "/doc"), [30, 1]);
-    cluster.sound();
+    cluster.assert_consistent();
 
     cluster.must(command::RestoreTrashed { user: ADA, file_id: source, to: None }.into());
     assert_eq!(sizes(&cluster, "/new"), [20, 10]);
     let restored = stat(&cluster, ADA, "/new").and_then(|stat| stat.content).expect("it is back");
     assert_eq!(restored.version, Version(4), "the ETag of version 3 must not name other bytes");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -129,5 +129,5 @@ fn needs_the_rights_to_delete_the_source_and_to_update_the_destination() {
 
     cluster.must(over(BOB, "/team/new", "/team/theirs").into());
     assert_eq!(sizes(&cluster, "/team/theirs"), [1, 1]);
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -1,17 +1,18 @@
-//! A locked version survives every way to destroy it. Its owner ada is an admin, and acts in person unless a key is named.
+//! A locked version survives every way to destroy it. Its owner ada is an admin, and acts in person unless a key is
+//! named.
 
-use ringmaster_domain::attributes::{Attributes, RetainUntil};
+use ringmaster_domain::attributes::{RetainUntil, VersionAttributes};
 use ringmaster_domain::query::LifecycleTime;
 use ringmaster_domain::rows::ObjectLockMode::{self, Compliance, Governance};
 use ringmaster_domain::rows::{
-    BucketChange, DefaultLock, Expired, FolderMetadata, Lifecycle, LifecycleDay, LifecycleRule, ObjectLockSettings,
+    BucketChange, DefaultLock, ExpiredItem, FolderMetadata, Lifecycle, LifecycleDay, LifecycleRule, ObjectLockSettings,
     VersionId,
 };
 use ringmaster_domain::terms::VersionChange;
-use ringmaster_domain::terms::{FileRef, Policy, Purpose, Replace};
+use ringmaster_domain::terms::{FileRef, Policy, ReplaceConditions, UploadPurpose};
 use ringmaster_domain::{
-    ClusterTime, Command, ContentId, Outcome, Proposal, ReadStore, RejectionKind, Stamped, Store, Table, Version,
-    WallTime, apply, command, query,
+    ClusterTime, Command, ContentId, Outcome, Proposal, ReadStore, RejectionKind, StampedProposal, Store, Table,
+    Version, WallTime, apply, command, query,
 };
 
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
@@ -26,15 +27,15 @@ fn bucket(default: Option<DefaultLock>) -> Cluster {
     with_bucket(ADA, vec![ENABLED, BucketChange::ObjectLock(ObjectLockSettings { default })])
 }
 
-fn retained(mode: ObjectLockMode, date: u64) -> Attributes {
-    Attributes { retain_until: Some(RetainUntil::new(mode, WallTime(date))), ..Attributes::default() }
+fn retained(mode: ObjectLockMode, date: u64) -> VersionAttributes {
+    VersionAttributes { retain_until: Some(RetainUntil::new(mode, WallTime(date))), ..VersionAttributes::default() }
 }
 
-fn held() -> Attributes {
-    Attributes { legal_hold: Some(true), ..Attributes::default() }
+fn held() -> VersionAttributes {
+    VersionAttributes { legal_hold: Some(true), ..VersionAttributes::default() }
 }
 
-fn locked(lock: Attributes) -> (Cluster, VersionId) {
+fn locked(lock: VersionAttributes) -> (Cluster, VersionId) {
     let mut cluster = bucket(None);
     let write = cluster.object(KEY, SIZE, lock);
     cluster.step(write);
@@ -61,8 +62,8 @@ fn lock_of(cluster: &Cluster, path: &str) -> (Option<(ObjectLockMode, u64)>, Opt
     (attributes.retain_until.map(|retain| (retain.mode, retain.date.0)), attributes.legal_hold)
 }
 
-/// Runs `attempt` against each kind of lock, with the locked version current and with it superseded. Afterwards all timers
-/// fire, the reaper runs, and the version must still be there and locked.
+/// Runs `attempt` against each kind of lock, with the locked version current and with it superseded. Afterwards all
+/// timers fire, the reaper runs, and the version must still be there and locked.
 fn survives(attempt: impl Fn(&mut Cluster, VersionId)) {
     for lock in [retained(Compliance, UNTIL), retained(Governance, UNTIL), held()] {
         for is_current in [true, false] {
@@ -153,7 +154,7 @@ fn survives_overwrites() {
         assert_eq!(lock_of(cluster, KEY), (None, None), "a restored version is a copy");
         cluster.write("/other");
         let copy = command::CopyFile::new(ADA, file("/other"), at(KEY));
-        cluster.step(command::CopyFile { replace: Some(Replace::default()), ..copy });
+        cluster.step(command::CopyFile { replace: Some(ReplaceConditions::default()), ..copy });
     });
 }
 
@@ -161,7 +162,7 @@ fn survives_overwrites() {
 fn survives_being_replaced_by_a_move_or_a_copy() {
     for as_version in [false, true] {
         survives(|cluster, _| {
-            let replace = Some(Replace::default());
+            let replace = Some(ReplaceConditions::default());
             let onto = |to| command::Move {
                 replace: replace.clone(),
                 replace_directory: true,
@@ -218,7 +219,7 @@ fn survives_retention_policy_and_quota_changes() {
         cluster.step(command::SetPolicy(Policy { versions_keep: 0, versions_ms: 0, trash_ms: 0, ..Policy::default() }));
         cluster.put_object(KEY, 2);
         cluster.step(command::SetQuota { user: ADA, max_bytes: Some(1), max_files: Some(1) });
-        let write = cluster.object(KEY, 2, Attributes::default());
+        let write = cluster.object(KEY, 2, VersionAttributes::default());
         assert_eq!(cluster.refusal_of(write), RejectionKind::QuotaExceeded);
         cluster.step(delete(KEY, false));
     });
@@ -283,7 +284,7 @@ fn the_reaper_spares_a_locked_version_that_no_refusal_has_stopped() {
 
         run_timers_and_reaper(&mut cluster, UNTIL);
         assert_eq!([Table::Trash, Table::Versions].map(|table| cluster.number_of_rows(table)), [0, 0]);
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -293,7 +294,7 @@ fn retention_spares_a_locked_version_that_no_refusal_has_stopped() {
     lose_settings(&mut cluster);
     let overwrite = |cluster: &mut Cluster, versions_keep| {
         cluster.must(command::SetPolicy(Policy { versions_keep, versions_ms: DAY, ..Policy::default() }).into());
-        let write = cluster.object(KEY, 1, Attributes::default());
+        let write = cluster.object(KEY, 1, VersionAttributes::default());
         cluster.run(write.into()).map(drop).map_err(|refusal| refusal.kind)
     };
     assert_eq!(overwrite(&mut cluster, 0), Err(FORBIDDEN));
@@ -337,8 +338,10 @@ fn survives_lifecycle_rules() {
             // A scan that overlooks the lock must not get through either.
             let (file_id, version) = (etag.file_id, etag.version);
             let successor = cluster.version_of(KEY, None).expect("the key has versions").etag.version;
-            step.due
-                .extend([Expired::Current { file_id, version }, Expired::Noncurrent { file_id, version, successor }]);
+            step.due.extend([
+                ExpiredItem::Current { file_id, version },
+                ExpiredItem::Noncurrent { file_id, version, successor },
+            ]);
             cluster.step(step);
         }
         assert_eq!(cluster.sizes_of("unlocked"), [], "the rules were enforced");
@@ -359,7 +362,7 @@ fn one_wrong_clock_unlocks_nothing() {
     let (cluster, id) = locked(retained(Compliance, UNTIL));
     let run = |cluster: &mut Cluster, now, wall, command: Command| {
         let proposal = Proposal::new(command);
-        let stamped = Stamped { at: ClusterTime(now), wall: WallTime(wall), proposal };
+        let stamped = StampedProposal { at: ClusterTime(now), wall: WallTime(wall), proposal };
         apply(&mut cluster.store, 0, &stamped).expect("no fault").is_ok()
     };
     for (now, wall, is_deleted) in
@@ -380,7 +383,7 @@ fn compliance_can_only_be_extended() {
     }
     assert_eq!(cluster.refusal_of(bypass(id)), FORBIDDEN);
     let key = cluster.bucket_key(1, None, false);
-    cluster.by(key, retain(id, Some((Compliance, 2 * UNTIL)), true)).expect("any write key extends a lock");
+    cluster.run_with_key(key, retain(id, Some((Compliance, 2 * UNTIL)), true)).expect("any write key extends a lock");
     cluster.pass_time(2 * UNTIL - 1);
     assert_eq!(cluster.refusal_of(bypass(id)), FORBIDDEN);
     cluster.pass_time(1);
@@ -395,10 +398,10 @@ fn governance_yields_only_to_a_bypass_with_manage() {
     for to in [None, Some((Governance, UNTIL - 1)), Some((Compliance, UNTIL))] {
         assert_eq!(cluster.refused_by(manage, retain(id, to, false)), FORBIDDEN, "{to:?}");
         assert_eq!(cluster.refused_by(plain, retain(id, to, true)), FORBIDDEN, "{to:?}");
-        cluster.clone().by(manage, retain(id, to, true)).expect("it is bypassed");
+        cluster.clone().run_with_key(manage, retain(id, to, true)).expect("it is bypassed");
     }
     assert_eq!(cluster.refused_by(plain, bypass(id)), FORBIDDEN);
-    cluster.by(manage, bypass(id)).expect("it is bypassed");
+    cluster.run_with_key(manage, bypass(id)).expect("it is bypassed");
     assert!(cluster.all_versions("/b").is_empty());
     assert_eq!(cluster.number_of_rows(Table::Trash), 0);
 }
@@ -409,7 +412,7 @@ fn a_legal_hold_ignores_the_bypass_and_is_lifted_with_manage() {
     let (plain, manage) = (cluster.bucket_key(1, None, false), cluster.bucket_key(2, None, true));
     assert_eq!(cluster.refused_by(manage, bypass(id)), FORBIDDEN);
     assert_eq!(cluster.refused_by(plain, set(id, VersionChange::LegalHold(false))), FORBIDDEN);
-    cluster.by(manage, set(id, VersionChange::LegalHold(false))).expect("the key has the right");
+    cluster.run_with_key(manage, set(id, VersionChange::LegalHold(false))).expect("the key has the right");
     cluster.step(delete_object(KEY, Some(id)));
 }
 
@@ -420,7 +423,7 @@ fn the_default_applies_to_new_versions_and_a_copy_inherits_no_lock() {
     let default = (Some((Compliance, 5 + 2 * DAY)), None);
     cluster.put_object("/b/plain", 1);
     assert_eq!(lock_of(&cluster, "/b/plain"), default);
-    let write = cluster.object(KEY, 1, Attributes { legal_hold: Some(true), ..retained(Governance, UNTIL) });
+    let write = cluster.object(KEY, 1, VersionAttributes { legal_hold: Some(true), ..retained(Governance, UNTIL) });
     cluster.step(write);
     assert_eq!(lock_of(&cluster, KEY), (Some((Governance, UNTIL)), Some(true)));
     for (to, expected) in [("/b/copy", default), ("/outside", (None, None))] {
@@ -438,8 +441,12 @@ fn a_lock_that_cannot_be_enforced_is_refused() {
     for (path, lock) in [("/plain/k", held()), (KEY, retained(Compliance, 10)), (KEY, retained(Compliance, u64::MAX))] {
         let write = cluster.object(path, 1, lock.clone());
         assert_eq!(cluster.refusal_of(write), RejectionKind::InvalidRequest, "{lock:?}");
-        let purpose =
-            Purpose::Write { at: at(path), replace: Some(Replace::default()), locked: None, shown: Vec::new() };
+        let purpose = UploadPurpose::Write {
+            at: at(path),
+            replace: Some(ReplaceConditions::default()),
+            locked: None,
+            shown: Vec::new(),
+        };
         let (upload_id, content_type, attributes) = (ContentId(99), String::new(), lock.kept());
         let begin = command::BeginParts { user: ADA, upload_id, content_type, idle_ms: 1000, attributes, purpose };
         assert_eq!(cluster.refusal_of(begin), RejectionKind::InvalidRequest);

@@ -1,20 +1,20 @@
 //! Lists in pages, while things change between the pages.
 
 use ringmaster_domain::RejectionKind;
-use ringmaster_domain::query::{self, Page};
+use ringmaster_domain::query::{self, StatPage};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, file};
 
-fn all(cluster: &Cluster, prefix: Option<&str>, cursor: Option<&str>, limit: usize) -> Page {
+fn all(cluster: &Cluster, prefix: Option<&str>, cursor: Option<&str>, limit: usize) -> StatPage {
     query::all(&cluster.store, ADA, prefix, cursor, limit).expect("no fault in memory").expect("ada may list")
 }
 
-fn paths(page: &Page) -> Vec<String> {
+fn paths(page: &StatPage) -> Vec<String> {
     page.stats.iter().map(|stat| stat.path.to_string()).collect()
 }
 
 #[test]
-fn a_cursor_holds_when_its_place_is_gone() {
+fn cursor_survives_deletion_of_its_entry() {
     let mut cluster = Cluster::new();
     for path in ["/a/1", "/a/2", "/a/3", "/a-b", "/b/x/1", "/c"] {
         cluster.write(path);
@@ -35,7 +35,7 @@ fn a_cursor_holds_when_its_place_is_gone() {
 }
 
 #[test]
-fn what_is_shared_is_paged_by_what_was_shared() {
+fn shared_files_are_paged_by_share() {
     let mut cluster = Cluster::new();
     for path in ["/d/1", "/d/2", "/d/sub/3", "/f", "/g"] {
         cluster.write(path);
@@ -64,7 +64,7 @@ fn what_is_shared_is_paged_by_what_was_shared() {
 }
 
 #[test]
-fn a_page_that_ends_by_what_it_has_read_has_a_next_one() {
+fn page_that_exhausts_its_read_budget_has_a_cursor() {
     let mut cluster = Cluster::new();
     // Each file has its own directory; files in a single directory would not exhaust a page's read budget.
     for number in 0..3_500 {
@@ -103,7 +103,7 @@ fn children_are_paged_by_name() {
 }
 
 #[test]
-fn cursors_are_believed_in_nothing() {
+fn cursors_are_untrusted_input() {
     let mut cluster = Cluster::new();
     cluster.write("/a/1");
     cluster.write("/b/1");

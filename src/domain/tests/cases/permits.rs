@@ -1,8 +1,10 @@
 //! A permit is authorised at its position in the log, and confines a delegated request to its bucket.
 
-use ringmaster_domain::iam::{Action, CannedAcl, Context, Syntax, compile_pattern};
-use ringmaster_domain::rows::{BucketChange, BucketPolicy, ConditionTest, Effect, PolicyCondition, Statement};
-use ringmaster_domain::terms::{PathRef, Purpose};
+use ringmaster_domain::iam::{Action, CannedAcl, ConditionContext, PatternSyntax, compile_pattern};
+use ringmaster_domain::rows::{
+    BucketChange, BucketPolicy, ConditionTest, PolicyCondition, PolicyEffect, PolicyStatement,
+};
+use ringmaster_domain::terms::{PathRef, UploadPurpose};
 use ringmaster_domain::{
     AccessKey, ClientInfo, Command, CommandResult, ContentId, Permission, Permit, PolicyHeader, Proposal,
     RejectionKind, Schema, UserId, command, query,
@@ -19,7 +21,7 @@ fn open_bucket() -> (Cluster, Permit) {
     cluster.raise_to_second_schema();
     let bucket = cluster.mkdir("/drop");
     set(&mut cluster, BucketChange::Acl { to: CannedAcl::named("public-read-write").map(|it| it.acl(ADA, ADA)) });
-    let (key, actions, context) = (Some("a".to_owned()), vec![Action::PutObject], Some(Context::default()));
+    let (key, actions, context) = (Some("a".to_owned()), vec![Action::PutObject], Some(ConditionContext::default()));
     (cluster, Permit { bucket, owner: ADA, key, version: None, actions, context, is_delegated: true })
 }
 
@@ -32,9 +34,9 @@ fn deny_puts(cluster: &mut Cluster) {
 }
 
 fn deny_puts_if(cluster: &mut Cluster, conditions: Vec<PolicyCondition>) {
-    let patterns = |text| Vec::from_iter(compile_pattern(text, Syntax { wildcards: true, variables: false }));
-    let statement = Statement {
-        effect: Effect::Deny,
+    let patterns = |text| Vec::from_iter(compile_pattern(text, PatternSyntax { wildcards: true, variables: false }));
+    let statement = PolicyStatement {
+        effect: PolicyEffect::Deny,
         everybody: true,
         principals: Vec::new(),
         not_principals: false,
@@ -81,7 +83,7 @@ fn a_delegated_write_records_its_true_author() {
         let page = query::versions(&cluster.store, ADA, &file(path), None, 1).expect("no fault");
         assert_eq!(page.expect("it was written").versions[0].made_by, author);
     }
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -146,7 +148,8 @@ fn a_delegated_request_keeps_the_limits_of_its_key() {
 fn guests_leave_half_of_the_uploads_to_the_owner() {
     let (mut cluster, permit) = open_bucket();
     let begin = |number| -> Command {
-        let (upload_id, content_type, purpose) = (ContentId(number), String::new(), Purpose::write(at("/drop/a")));
+        let (upload_id, content_type, purpose) =
+            (ContentId(number), String::new(), UploadPurpose::write(at("/drop/a")));
         command::BeginParts { user: ADA, upload_id, content_type, idle_ms: 1000, attributes: None, purpose }.into()
     };
     assert_eq!((1..=501).filter(|number| send(&mut cluster, None, &permit, begin(*number)).is_ok()).count(), 500);
@@ -174,7 +177,7 @@ fn a_permit_needs_the_second_schema_and_survives_the_log() {
 }
 
 fn raise_to_third_schema(cluster: &mut Cluster) {
-    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+    cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) }.into());
 }
 
 /// A write with ada's key outside S3.
@@ -191,7 +194,7 @@ fn client_with(referer: &str) -> ClientInfo {
 }
 
 fn equals(key: &str, value: &str) -> Vec<PolicyCondition> {
-    let patterns = Vec::from_iter(compile_pattern(value, Syntax { wildcards: false, variables: false }));
+    let patterns = Vec::from_iter(compile_pattern(value, PatternSyntax { wildcards: false, variables: false }));
     let test = ConditionTest::Text { patterns };
     vec![PolicyCondition { key: key.to_owned(), test, negated: false, for_all: false, if_absent: false }]
 }

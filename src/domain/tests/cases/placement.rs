@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringmaster_domain::ServerId;
-use ringmaster_domain::placement::{Candidate, InFlight, choose};
+use ringmaster_domain::placement::{InFlightPlacements, PlacementCandidate, choose};
 
-fn server(id: u64, primaries: u64, backups: u64, bytes: u64) -> Candidate {
+fn server(id: u64, primaries: u64, backups: u64, bytes: u64) -> PlacementCandidate {
     let zone = String::new();
-    Candidate {
+    PlacementCandidate {
         server_id: ServerId(id),
         up: true,
         full: false,
@@ -24,7 +24,7 @@ fn server(id: u64, primaries: u64, backups: u64, bytes: u64) -> Candidate {
 #[test]
 fn copies_are_spread_by_zone_then_by_machine_then_by_disk() {
     let locations = [("a", "m"), ("a", "m"), ("a", "n"), ("b", "o"), ("b", "o")];
-    let located = |(id, (zone, machine)): (u64, (&str, &str))| Candidate {
+    let located = |(id, (zone, machine)): (u64, (&str, &str))| PlacementCandidate {
         zone: zone.to_owned(),
         machine: machine.to_owned(),
         ..server(id, 10 + id, 0, 0)
@@ -38,8 +38,9 @@ fn copies_are_spread_by_zone_then_by_machine_then_by_disk() {
 #[test]
 fn copies_are_in_as_many_zones_as_there_are() {
     let zones = ["a", "a", "a", "b", "b", "c"];
-    let servers: Vec<_> =
-        (1..=6).map(|id| Candidate { zone: zones[id as usize - 1].to_owned(), ..server(id, 10 + id, 0, 0) }).collect();
+    let servers: Vec<_> = (1..=6)
+        .map(|id| PlacementCandidate { zone: zones[id as usize - 1].to_owned(), ..server(id, 10 + id, 0, 0) })
+        .collect();
     let order = [1, 2, 3, 4, 5, 6];
     assert_eq!(place(&servers, &order, 2), Some(ids(&[1, 4])));
     assert_eq!(place(&servers, &order, 3), Some(ids(&[1, 4, 6])));
@@ -51,17 +52,17 @@ fn ids(ids: &[u64]) -> Vec<ServerId> {
     ids.iter().copied().map(ServerId).collect()
 }
 
-fn place(servers: &[Candidate], order: &[u64], copies: u32) -> Option<Vec<ServerId>> {
+fn place(servers: &[PlacementCandidate], order: &[u64], copies: u32) -> Option<Vec<ServerId>> {
     choose(&in_ring(servers, order), copies, &BTreeMap::new(), &BTreeSet::new(), 0, None)
 }
 
-fn in_ring(servers: &[Candidate], order: &[u64]) -> Vec<Candidate> {
+fn in_ring(servers: &[PlacementCandidate], order: &[u64]) -> Vec<PlacementCandidate> {
     let find = |id: &u64| servers.iter().find(|server| server.server_id.0 == *id).cloned();
     order.iter().filter_map(find).collect()
 }
 
 #[test]
-fn the_server_that_is_primary_of_the_fewest_is_the_primary_and_ties_are_broken_in_order() {
+fn server_with_fewest_primaries_wins_and_ties_break_in_order() {
     let order = [3, 1, 2];
     let servers = [server(1, 5, 0, 0), server(2, 4, 9, 9), server(3, 5, 0, 0)];
     assert_eq!(place(&servers, &order, 2), Some(ids(&[2, 3])), "fewest primaries");
@@ -72,7 +73,7 @@ fn the_server_that_is_primary_of_the_fewest_is_the_primary_and_ties_are_broken_i
 }
 
 #[test]
-fn who_cannot_take_a_file_is_passed_over_as_primary_and_as_backup() {
+fn ineligible_servers_are_skipped_as_primary_and_backup() {
     let order = [1, 2, 3, 4];
     let mut servers = [server(1, 0, 0, 0), server(2, 1, 0, 0), server(3, 2, 0, 0), server(4, 3, 0, 0)];
     servers[1].up = false;
@@ -89,8 +90,8 @@ fn who_cannot_take_a_file_is_passed_over_as_primary_and_as_backup() {
 }
 
 #[test]
-fn who_has_more_weight_gets_more() {
-    let mut servers = [Candidate { weight: 3, ..server(1, 0, 0, 0) }, server(2, 0, 0, 0), server(3, 0, 0, 0)];
+fn placement_is_proportional_to_weight() {
+    let mut servers = [PlacementCandidate { weight: 3, ..server(1, 0, 0, 0) }, server(2, 0, 0, 0), server(3, 0, 0, 0)];
     for _ in 0..100 {
         let chosen = place(&servers, &[1, 2, 3], 1).expect("all can take it");
         servers[chosen[0].0 as usize - 1].primaries += 1;
@@ -102,7 +103,7 @@ fn who_has_more_weight_gets_more() {
 fn a_small_server_gets_no_more_than_its_share_of_the_backups() {
     let copies_after = |weights: [u64; 4]| {
         let mut servers: Vec<_> =
-            (1..).zip(weights).map(|(id, weight)| Candidate { weight, ..server(id, 0, 0, 0) }).collect();
+            (1..).zip(weights).map(|(id, weight)| PlacementCandidate { weight, ..server(id, 0, 0, 0) }).collect();
         for _ in 0..1000 {
             let chosen = place(&servers, &[1, 2, 3, 4], 2).expect("all can take it");
             servers[chosen[0].0 as usize - 1].primaries += 1;
@@ -123,12 +124,12 @@ fn concurrent_writers_spread_evenly() {
     const FILES: u64 = 1000;
     const WRITERS: usize = 16;
     let mut servers: Vec<_> = (1..=4).map(|id| server(id, 0, 0, 0)).collect();
-    let mut flying = BTreeMap::<ServerId, InFlight>::new();
+    let mut in_flight = BTreeMap::<ServerId, InFlightPlacements>::new();
     let mut pending = Vec::new();
     for number in 0..FILES {
-        let chosen = choose(&servers, 2, &flying, &BTreeSet::new(), number, None).expect("all can take it");
+        let chosen = choose(&servers, 2, &in_flight, &BTreeSet::new(), number, None).expect("all can take it");
         for (position, id) in chosen.iter().enumerate() {
-            let flight = flying.entry(*id).or_default();
+            let flight = in_flight.entry(*id).or_default();
             flight.primaries += u64::from(position == 0);
             flight.copies += 1;
             flight.bytes += number;
@@ -143,7 +144,7 @@ fn concurrent_writers_spread_evenly() {
                 server.primaries += u64::from(position == 0);
                 server.backups += u64::from(position != 0);
                 server.bytes += size;
-                let flight = flying.get_mut(id).expect("it flew");
+                let flight = in_flight.get_mut(id).expect("it flew");
                 flight.primaries -= u64::from(position == 0);
                 flight.copies -= 1;
                 flight.bytes -= size;
@@ -151,11 +152,11 @@ fn concurrent_writers_spread_evenly() {
         }
     }
     for server in &mut servers {
-        let flight = flying.get(&server.server_id).copied().unwrap_or_default();
+        let flight = in_flight.get(&server.server_id).copied().unwrap_or_default();
         server.primaries += flight.primaries;
         server.backups += flight.copies - flight.primaries;
     }
-    for count in [|server: &Candidate| server.primaries, |server: &Candidate| server.backups] {
+    for count in [|server: &PlacementCandidate| server.primaries, |server: &PlacementCandidate| server.backups] {
         let (least, most) = (servers.iter().map(count).min(), servers.iter().map(count).max());
         assert!(most.zip(least).is_some_and(|(most, least)| (most - least) * 50 <= most), "{servers:?}");
     }

@@ -24,13 +24,13 @@ fn change(path: &str, set: &[(&str, &str)], remove: &[&str]) -> command::SetProp
     }
 }
 
-fn kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
+fn rejection_kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
     let refused = cluster.run(command.into()).expect_err("it is refused");
     assert!(refused.detail.contains(':'), "it says what to do: {}", refused.detail);
     refused.kind
 }
 
-fn of(cluster: &Cluster, path: &str) -> Vec<(String, String)> {
+fn properties_of(cluster: &Cluster, path: &str) -> Vec<(String, String)> {
     let found = query::properties(&cluster.store, ADA, &file(path)).expect("no fault").expect("ada may read it");
     found.properties.into_iter().map(|property| (property.name, property.value)).collect()
 }
@@ -56,14 +56,14 @@ fn pairs(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[test]
-fn they_are_set_and_removed_together_or_not_at_all() {
+fn property_changes_are_atomic() {
     let mut cluster = Cluster::new();
     let before = cluster.write("/d/a");
     cluster.must(change("/d/a", &[("b", "2"), ("a", "1"), ("{DAV:}x", "<x/>\n")], &["none"]).into());
-    assert_eq!(of(&cluster, "/d/a"), pairs(&[("a", "1"), ("b", "2"), ("{DAV:}x", "<x/>\n")]));
+    assert_eq!(properties_of(&cluster, "/d/a"), pairs(&[("a", "1"), ("b", "2"), ("{DAV:}x", "<x/>\n")]));
     cluster.must(change("/d/a", &[("b", ""), ("c", "3")], &["a", "{DAV:}x"]).into());
-    assert_eq!(of(&cluster, "/d/a"), pairs(&[("b", ""), ("c", "3")]), "an empty value is a value");
-    cluster.sound();
+    assert_eq!(properties_of(&cluster, "/d/a"), pairs(&[("b", ""), ("c", "3")]), "an empty value is a value");
+    cluster.assert_consistent();
     for wrong in [
         change("/d/a", &[], &[]),
         change("/d/a", &[("b", "9"), ("b", "8")], &[]),
@@ -72,22 +72,25 @@ fn they_are_set_and_removed_together_or_not_at_all() {
         change("/d/a", &[("b", "9"), ("a\nb", "1")], &[]),
         change("/d/a", &[], &["c", "c"]),
     ] {
-        assert_eq!(kind(&mut cluster, wrong.clone()), RejectionKind::InvalidRequest, "{wrong:?}");
+        assert_eq!(rejection_kind(&mut cluster, wrong.clone()), RejectionKind::InvalidRequest, "{wrong:?}");
     }
-    assert_eq!(of(&cluster, "/d/a"), pairs(&[("b", ""), ("c", "3")]));
+    assert_eq!(properties_of(&cluster, "/d/a"), pairs(&[("b", ""), ("c", "3")]));
     // The file itself is unchanged. Directories can have properties too.
     let now = query::stat(&cluster.store, ADA, &file("/d/a")).expect("no fault").expect("it is there");
     assert_eq!(now, before);
     cluster.must(change("/", &[("of", "root")], &[]).into());
     cluster.must(change("/d", &[("of", "d")], &[]).into());
-    assert_eq!((of(&cluster, "/"), of(&cluster, "/d")), (pairs(&[("of", "root")]), pairs(&[("of", "d")])));
+    assert_eq!(
+        (properties_of(&cluster, "/"), properties_of(&cluster, "/d")),
+        (pairs(&[("of", "root")]), pairs(&[("of", "d")]))
+    );
     cluster.must(change("/d/a", &[], &["b", "c"]).into());
-    assert_eq!((of(&cluster, "/d/a"), rows(&cluster)), (vec![], 2));
-    cluster.sound();
+    assert_eq!((properties_of(&cluster, "/d/a"), rows(&cluster)), (vec![], 2));
+    cluster.assert_consistent();
 }
 
 #[test]
-fn who_may_write_sets_them_and_who_may_read_sees_them() {
+fn properties_follow_read_and_write_permissions() {
     let mut cluster = Cluster::new();
     cluster.write("/d/a");
     cluster.must(change("/d/a", &[("a", "1")], &[]).into());
@@ -99,28 +102,28 @@ fn who_may_write_sets_them_and_who_may_read_sees_them() {
         found.map(|found| found.properties.len()).map_err(|no| no.kind)
     };
     assert_eq!(
-        (seen(&cluster), kind(&mut cluster, by_bob("1"))),
+        (seen(&cluster), rejection_kind(&mut cluster, by_bob("1"))),
         (Err(RejectionKind::NotFound), RejectionKind::NotFound)
     );
     cluster.share("/d", "bob");
-    assert_eq!((seen(&cluster), kind(&mut cluster, by_bob("1"))), (Ok(1), RejectionKind::Forbidden));
+    assert_eq!((seen(&cluster), rejection_kind(&mut cluster, by_bob("1"))), (Ok(1), RejectionKind::Forbidden));
     let share = command::Share { user: ADA, file: file("/d"), with: "bob".to_owned(), permission: Permission::Write };
     cluster.must(share.into());
     cluster.must(by_bob("1").into());
     assert_eq!(seen(&cluster), Ok(2));
     assert_eq!(
-        kind(&mut cluster, command::SetProperties { user: UserId(9), ..by_bob("1") }),
+        rejection_kind(&mut cluster, command::SetProperties { user: UserId(9), ..by_bob("1") }),
         RejectionKind::Unauthenticated
     );
 
     // Locks and ETag preconditions apply.
     cluster
         .must(command::Lock { user: BOB, file: theirs.clone(), lock: NewLock::plain(60_000, Sha256([4; 32])) }.into());
-    assert_eq!(kind(&mut cluster, change("/d/a", &[("c", "1")], &[])), RejectionKind::Locked);
+    assert_eq!(rejection_kind(&mut cluster, change("/d/a", &[("c", "1")], &[])), RejectionKind::Locked);
     let lock = Some(LockProof { fence: Fence(1), mac_hash: Sha256([4; 32]) });
     cluster.must(command::SetProperties { lock, ..by_bob("2") }.into());
     assert_eq!(
-        kind(&mut cluster, command::SetProperties { lock, ..change("/d", &[("c", "1")], &[]) }),
+        rejection_kind(&mut cluster, command::SetProperties { lock, ..change("/d", &[("c", "1")], &[]) }),
         RejectionKind::Locked
     );
     cluster.must(command::BreakLock { user: ADA, file: file("/d/a") }.into());
@@ -131,31 +134,35 @@ fn who_may_write_sets_them_and_who_may_read_sees_them() {
     };
     let conditional =
         |version| command::SetProperties { precondition: at_version(version), ..change("/d/a", &[("c", "1")], &[]) };
-    assert_eq!(kind(&mut cluster, conditional(2)), RejectionKind::VersionConflict);
+    assert_eq!(rejection_kind(&mut cluster, conditional(2)), RejectionKind::VersionConflict);
     cluster.must(conditional(1).into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn they_are_few_and_small() {
+fn properties_are_limited_in_number_and_size() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     for number in 0..64 {
         cluster.must(change("/a", &[(&format!("{number}"), "v")], &[]).into());
     }
-    assert_eq!(kind(&mut cluster, change("/a", &[("more", "")], &[])), RejectionKind::InvalidRequest);
+    assert_eq!(rejection_kind(&mut cluster, change("/a", &[("more", "")], &[])), RejectionKind::InvalidRequest);
     // Removing a property frees its slot within the same command, and overwriting a property needs no slot.
     cluster.must(change("/a", &[("more", ""), ("1", "other")], &["0"]).into());
-    assert_eq!(of(&cluster, "/a").len(), 64);
-    let all: Vec<String> = of(&cluster, "/a").into_iter().map(|(name, _)| name).collect();
+    assert_eq!(properties_of(&cluster, "/a").len(), 64);
+    let all: Vec<String> = properties_of(&cluster, "/a").into_iter().map(|(name, _)| name).collect();
     let all: Vec<&str> = all.iter().map(String::as_str).collect();
     let large = "x".repeat(64 * 1024 - 1);
     cluster.must(change("/a", &[("l", &large)], &all).into());
-    assert_eq!((of(&cluster, "/a").len(), rows(&cluster)), (1, 1));
-    cluster.sound();
-    assert_eq!(kind(&mut cluster, change("/a", &[("m", "")], &[])), RejectionKind::InvalidRequest, "no byte is left");
+    assert_eq!((properties_of(&cluster, "/a").len(), rows(&cluster)), (1, 1));
+    cluster.assert_consistent();
+    assert_eq!(
+        rejection_kind(&mut cluster, change("/a", &[("m", "")], &[])),
+        RejectionKind::InvalidRequest,
+        "no byte is left"
+    );
     cluster.must(change("/a", &[("l", &large[1..]), ("m", "")], &[]).into());
-    assert_eq!(kind(&mut cluster, change("/a", &[("l", &large)], &[])), RejectionKind::InvalidRequest);
+    assert_eq!(rejection_kind(&mut cluster, change("/a", &[("l", &large)], &[])), RejectionKind::InvalidRequest);
     let many: Vec<String> = (0..65).map(|number| format!("n{number}")).collect();
     let names: Vec<&str> = many.iter().map(String::as_str).collect();
     let set: Vec<(&str, &str)> = names.iter().map(|name| (*name, "")).collect();
@@ -170,19 +177,19 @@ fn they_are_few_and_small() {
             Err(RejectionKind::InvalidRequest),
             "before it goes any further"
         );
-        assert_eq!(kind(&mut cluster, wrong), RejectionKind::InvalidRequest);
+        assert_eq!(rejection_kind(&mut cluster, wrong), RejectionKind::InvalidRequest);
     }
     cluster.must(change("/a", &[(&"n".repeat(512), "")], &["l"]).into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn they_go_wherever_their_entry_goes() {
+fn properties_follow_their_entry() {
     let mut cluster = Cluster::new();
     let policy = Policy { trash_ms: 60_000, versions_keep: 3, ..Policy::default() };
     cluster.must(command::SetPolicy(policy).into());
     let id = cluster.write("/d/a").file_id;
-    let said = pairs(&[("a", "1"), ("b", "2")]);
+    let expected = pairs(&[("a", "1"), ("b", "2")]);
     cluster.must(change("/d/a", &[("a", "1"), ("b", "2")], &[]).into());
     cluster.must(change("/d", &[("of", "d")], &[]).into());
     // Properties survive an update, a version restore and a move.
@@ -192,41 +199,47 @@ fn they_go_wherever_their_entry_goes() {
         command::RestoreVersion { user: ADA, file: file("/d/a"), version: Version(1), precondition: None, lock: None };
     cluster.must(back.into());
     cluster.relocate("/d", "/e").expect("the place is free");
-    assert_eq!((of(&cluster, "/e/a"), of(&cluster, "/e")), (said.clone(), pairs(&[("of", "d")])));
+    assert_eq!(
+        (properties_of(&cluster, "/e/a"), properties_of(&cluster, "/e")),
+        (expected.clone(), pairs(&[("of", "d")]))
+    );
     // A copy gets its own, independent properties.
     cluster.must(command::CopyFile::new(ADA, file("/e/a"), at("/copy")).into());
-    assert_eq!(of(&cluster, "/copy"), said);
+    assert_eq!(properties_of(&cluster, "/copy"), expected);
     cluster.must(change("/copy", &[("a", "9")], &["b"]).into());
-    assert_eq!((of(&cluster, "/e/a"), of(&cluster, "/copy")), (said.clone(), pairs(&[("a", "9")])));
-    cluster.sound();
+    assert_eq!(
+        (properties_of(&cluster, "/e/a"), properties_of(&cluster, "/copy")),
+        (expected.clone(), pairs(&[("a", "9")]))
+    );
+    cluster.assert_consistent();
     // Properties are inaccessible in the trash, and return with their entry.
     cluster.must(delete("/e", false).into());
     let gone = query::properties(&cluster.store, ADA, &FileRef::Id(id)).expect("no fault");
     assert_eq!(gone.map_err(|no| no.kind), Err(RejectionKind::NotFound));
     let by_id = command::SetProperties { file: FileRef::Id(id), ..change("/", &[("a", "0")], &[]) };
-    assert_eq!(kind(&mut cluster, by_id), RejectionKind::NotFound);
-    cluster.sound();
+    assert_eq!(rejection_kind(&mut cluster, by_id), RejectionKind::NotFound);
+    cluster.assert_consistent();
     let trash = query::trash(&cluster.store, ADA, None, 10).expect("no fault").expect("an account");
     cluster.must(command::RestoreTrashed { user: ADA, file_id: trash.entries[0].file_id, to: None }.into());
-    assert_eq!((of(&cluster, "/e/a"), of(&cluster, "/e")), (said, pairs(&[("of", "d")])));
+    assert_eq!((properties_of(&cluster, "/e/a"), properties_of(&cluster, "/e")), (expected, pairs(&[("of", "d")])));
     // Properties are deleted with their entry, either immediately or by the reaper.
     cluster.must(delete("/copy", true).into());
     assert_eq!(rows(&cluster), 3);
     cluster.must(delete("/e", false).into());
     cluster.now += 60_000;
     cluster.must(command::Expire { limit: 500 }.into());
-    cluster.sound();
+    cluster.assert_consistent();
     while let Outcome::Progress { more: true, .. } =
         cluster.must(command::Reap { limit: 1, ..Default::default() }.into())
     {
-        cluster.sound();
+        cluster.assert_consistent();
     }
     assert_eq!(rows(&cluster), 0);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn many_entries_with_all_that_they_may_have_go_in_bounded_steps() {
+fn entries_with_many_properties_are_reaped_in_bounded_steps() {
     let mut cluster = Cluster::new();
     cluster.must(command::SetPolicy(Policy { versions_keep: 20, trash_ms: 0, ..Policy::default() }).into());
     let names: Vec<String> = (0..64).map(|number| format!("{number}")).collect();
@@ -257,7 +270,7 @@ fn many_entries_with_all_that_they_may_have_go_in_bounded_steps() {
         cluster.must(command::Reap { limit: 1000, ..Default::default() }.into())
     {
         assert!(cluster.touched <= 1200, "{}", cluster.touched);
-        cluster.sound();
+        cluster.assert_consistent();
         steps += 1;
     }
     assert!(steps > 5, "{steps}");
@@ -267,7 +280,7 @@ fn many_entries_with_all_that_they_may_have_go_in_bounded_steps() {
 }
 
 #[test]
-fn what_is_not_as_it_is_counted_is_found() {
+fn check_detects_wrong_property_totals() {
     let mut cluster = Cluster::new();
     let id = cluster.write("/a").file_id;
     cluster.mkdir("/d");

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use ringmaster_domain::plan::{ClusterView, GracePeriods, Observed, Task, mend, plan};
+use ringmaster_domain::plan::{ClusterView, GracePeriods, LeaderObservations, MaintenanceTask, plan, repair_plan};
 use ringmaster_domain::redundancy::{Margin, RedundancyModel};
 use ringmaster_domain::rows::Extent;
-use ringmaster_domain::terms::{NewHome, Slot};
-use ringmaster_domain::{CopyAt, CopyId, Epoch, ExtentAt, PolicyAsked, Schema, ServerId, command, query};
+use ringmaster_domain::terms::{ReplicaSetChange, ReplicaSlot};
+use ringmaster_domain::{CopyAt, CopyId, Epoch, ExtentAt, PolicyUpdate, Schema, ServerId, command, query};
 
 use super::cluster::Cluster;
 use super::machines::{self, holders, join, pending, receipt, repair, repair_extent, set_full, write};
@@ -15,11 +15,11 @@ const TWO_MACHINES: [&str; 4] = ["a", "a", "b", "b"];
 const TWO_ZONES: [&str; 4] = ["x/a", "x/b", "y/c", "y/d"];
 
 fn raise(cluster: &mut Cluster) {
-    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+    cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) }.into());
 }
 
 fn on(servers: &[&str]) -> Cluster {
-    let mut cluster = machines::on(servers);
+    let mut cluster = machines::cluster_on(servers);
     raise(&mut cluster);
     cluster
 }
@@ -47,9 +47,16 @@ fn start(cluster: &mut Cluster, servers: &[u64]) {
 /// The servers on which the leader erases a copy once all garbage has lingered.
 fn erasures(cluster: &Cluster, suspect: &[u64]) -> Vec<u64> {
     let suspect = suspect.iter().copied().map(ServerId).collect();
-    let observed = Observed { now: cluster.time().plus_ms(1 << 32), room: 100, suspect, ..Observed::default() };
+    let observed = LeaderObservations {
+        now: cluster.time().plus_ms(1 << 32),
+        room: 100,
+        suspect,
+        ..LeaderObservations::default()
+    };
     let tasks = plan(&cluster.store, &observed).expect("no fault").tasks.into_iter();
-    tasks.filter_map(|task| if let Task::Erase(copies) = task { Some(copies[0].server_id.0) } else { None }).collect()
+    tasks
+        .filter_map(|task| if let MaintenanceTask::Erase(copies) = task { Some(copies[0].server_id.0) } else { None })
+        .collect()
 }
 
 /// Servers 3 and 4 have returned after an absence, during which repair released the copy on server 3.
@@ -66,8 +73,8 @@ fn after_an_absence(servers: &[&str]) -> (Cluster, ExtentAt) {
 /// Proposes to keep the copy on server 1 and to replace all others by one on server 2.
 fn move_to_second_server(cluster: &mut Cluster, at: ExtentAt) {
     let Extent { blob_id, placement_rev, .. } = extent(cluster, at);
-    let slots = vec![Slot::Kept(ServerId(1)), Slot::Made(receipt(cluster, ServerId(2)))];
-    cluster.must(command::Rehome { changes: vec![NewHome { at, blob_id, placement_rev, slots }] }.into());
+    let slots = vec![ReplicaSlot::Kept(ServerId(1)), ReplicaSlot::Made(receipt(cluster, ServerId(2)))];
+    cluster.must(command::Rehome { changes: vec![ReplicaSetChange { at, blob_id, placement_rev, slots }] }.into());
 }
 
 #[test]
@@ -85,12 +92,13 @@ fn a_released_last_copy_is_kept_and_adopted_without_waiting() {
         stop(&mut cluster, &[1, 2]);
         assert_eq!(erasures(&cluster, &[]), [0; 0]);
         let released = CopyAt { server_id: ServerId(3), blob_id: extent(&cluster, at).blob_id, copy_id: CopyId(1) };
-        let judge = query::ErasureJudge::read(&cluster.store).expect("no fault");
+        let judge = query::ErasureChecker::read(&cluster.store).expect("no fault");
         assert!(judge.needed_by(&cluster.store, released).expect("no fault").is_some());
 
         let view = ClusterView::read(&cluster.store, |_| BTreeSet::new()).expect("no fault");
         let view = view.waiting(GracePeriods { lone_ms: 60_000, out_ms: 600_000 }, cluster.time());
-        let rescue = mend(&cluster.store, &view, at, &extent(&cluster, at), None).expect("no fault").expect("a repair");
+        let rescue =
+            repair_plan(&cluster.store, &view, at, &extent(&cluster, at), None).expect("no fault").expect("a repair");
         assert_eq!((rescue.missing, rescue.targets[0], rescue.sources), (1, ServerId(3), vec![ServerId(3)]));
         repair(&mut cluster);
         assert_eq!(holders(&cluster, at), [3, 4]);
@@ -125,7 +133,7 @@ fn a_drained_server_keeps_its_copy_while_the_recorded_ones_fail() {
 fn a_drain_waits_below_min_copies_machines() {
     for is_replaced in [true, false] {
         let mut cluster = on(&["a", "a", "b"]);
-        cluster.change_policy(PolicyAsked { min_copies: Some(2), ..PolicyAsked::default() });
+        cluster.change_policy(PolicyUpdate { min_copies: Some(2), ..PolicyUpdate::default() });
         let at = write(&mut cluster, &[1, 3]).expect("it is stored");
         cluster.must(command::Drain { server_id: ServerId(3) }.into());
         repair_extent(&mut cluster, at);
@@ -134,7 +142,7 @@ fn a_drain_waits_below_min_copies_machines() {
         if is_replaced {
             join(&mut cluster, "b");
         } else {
-            cluster.change_policy(PolicyAsked { min_copies: Some(1), ..PolicyAsked::default() });
+            cluster.change_policy(PolicyUpdate { min_copies: Some(1), ..PolicyUpdate::default() });
         }
         repair(&mut cluster);
         assert_eq!(holders(&cluster, at), [1, if is_replaced { 4 } else { 2 }]);
@@ -144,7 +152,7 @@ fn a_drain_waits_below_min_copies_machines() {
 #[test]
 fn a_move_gives_up_no_machine_or_zone_from_schema_3_on() {
     for servers in [TWO_MACHINES, TWO_ZONES] {
-        for (mut cluster, expected) in [(on(&servers), [1, 3]), (machines::on(&servers), [1, 2])] {
+        for (mut cluster, expected) in [(on(&servers), [1, 3]), (machines::cluster_on(&servers), [1, 2])] {
             let at = write(&mut cluster, &[1, 3]).expect("it is stored");
             move_to_second_server(&mut cluster, at);
             assert_eq!(holders(&cluster, at), expected);
@@ -155,16 +163,16 @@ fn a_move_gives_up_no_machine_or_zone_from_schema_3_on() {
 #[test]
 fn lowering_copies_keeps_those_in_different_zones() {
     let mut cluster = on(&TWO_ZONES);
-    cluster.change_policy(PolicyAsked { copies: Some(3), ..PolicyAsked::default() });
+    cluster.change_policy(PolicyUpdate { copies: Some(3), ..PolicyUpdate::default() });
     let at = write(&mut cluster, &[1, 2, 4]).expect("three copies");
-    cluster.change_policy(PolicyAsked { copies: Some(2), ..PolicyAsked::default() });
+    cluster.change_policy(PolicyUpdate { copies: Some(2), ..PolicyUpdate::default() });
     repair(&mut cluster);
     assert_eq!(holders(&cluster, at), [1, 4]);
 }
 
 #[test]
 fn copies_are_spread_over_zones_after_the_upgrade_to_schema_3() {
-    let mut cluster = machines::on(&TWO_ZONES);
+    let mut cluster = machines::cluster_on(&TWO_ZONES);
     let old = write(&mut cluster, &[1, 2]).expect("it is stored");
     raise(&mut cluster);
     let new = write(&mut cluster, &[1, 2]).expect("it is stored");

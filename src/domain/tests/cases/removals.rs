@@ -1,6 +1,6 @@
 //! Disabling accounts, and removing them with all their data.
 
-use ringmaster_domain::response::{Access, Outcome, Stat};
+use ringmaster_domain::response::{AccessLevel, Outcome, Stat};
 use ringmaster_domain::terms::{FileRef, NewLock, PasswordProof, PathRef, Policy};
 use ringmaster_domain::{
     Command, FileId, FilePath, HoldId, Permission, ReadStore, RejectionKind, Sha256, Table, UserId, command, query,
@@ -12,7 +12,7 @@ const EVE: UserId = UserId(3);
 /// Maximum number of rows that one command may touch.
 const MAX_ROWS: usize = 1100;
 
-fn kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
+fn rejection_kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
     cluster.run(command.into()).expect_err("it is refused").kind
 }
 
@@ -45,7 +45,7 @@ fn remove(heir: Option<&str>) -> command::RemoveAccount {
 }
 
 /// A cluster with the third user Eve, and with versions and the trash enabled.
-fn three() -> Cluster {
+fn with_three_users() -> Cluster {
     let mut cluster = Cluster::new();
     cluster.signup("eve");
     let policy = query::policy(&cluster.store).expect("no fault");
@@ -54,13 +54,13 @@ fn three() -> Cluster {
 }
 
 /// Runs `HandOver` in batches until Bob's account is gone, and checks the invariants after each step.
-fn finish(cluster: &mut Cluster, limit: u32, mut between: impl FnMut(&mut Cluster, usize)) -> usize {
+fn finish_removal(cluster: &mut Cluster, limit: u32, mut between: impl FnMut(&mut Cluster, usize)) -> usize {
     for step in 0..10_000 {
         let Outcome::Progress { more, .. } = cluster.must(command::HandOver { limit }.into()) else {
             panic!("no progress")
         };
         assert!(cluster.touched <= MAX_ROWS, "{}", cluster.touched);
-        cluster.sound();
+        cluster.assert_consistent();
         if !more {
             assert!(query::user_by_name(&cluster.store, "bob").expect("no fault").is_none());
             return step;
@@ -69,7 +69,7 @@ fn finish(cluster: &mut Cluster, limit: u32, mut between: impl FnMut(&mut Cluste
         while let Outcome::Progress { more: true, .. } =
             cluster.must(command::Reap { limit: 1000, ..Default::default() }.into())
         {}
-        cluster.sound();
+        cluster.assert_consistent();
     }
     panic!("it finds no end")
 }
@@ -79,8 +79,8 @@ fn stat(cluster: &Cluster, user: UserId, file: &FileRef) -> Option<Stat> {
 }
 
 #[test]
-fn who_is_disabled_does_nothing_and_has_everything_still() {
-    let mut cluster = three();
+fn disabled_user_cannot_act_but_keeps_all_data() {
+    let mut cluster = with_three_users();
     let id = write(&mut cluster, BOB, "/a").file_id;
     share(&mut cluster, BOB, "/a", "eve", Permission::Write);
     let begin = |password_hash: &str| command::BeginSession {
@@ -92,21 +92,21 @@ fn who_is_disabled_does_nothing_and_has_everything_still() {
     };
     cluster.must(begin("hash").into());
     for (user, username) in [(BOB, "eve"), (ADA, "ada")] {
-        assert_eq!(kind(&mut cluster, set(user, username, Some(true), None)), RejectionKind::Forbidden);
+        assert_eq!(rejection_kind(&mut cluster, set(user, username, Some(true), None)), RejectionKind::Forbidden);
     }
-    assert_eq!(kind(&mut cluster, set(ADA, "nobody", Some(true), None)), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, set(ADA, "nobody", Some(true), None)), RejectionKind::NotFound);
     cluster.must(set(ADA, "bob", Some(true), None).into());
-    cluster.sound();
+    cluster.assert_consistent();
     let session =
         |cluster: &Cluster| query::session(&cluster.store, &Sha256([1; 32]), cluster.time()).expect("no fault");
     assert!(session(&cluster).is_none());
     let mkdir = command::Mkdir { user: BOB, at: at("/d"), keeps_nothing: false };
     for command in [begin("hash").into(), Command::from(mkdir)] {
-        assert_eq!(kind(&mut cluster, command), RejectionKind::Unauthenticated, "what was under way, too");
+        assert_eq!(rejection_kind(&mut cluster, command), RejectionKind::Unauthenticated, "what was under way, too");
     }
     assert!(stat(&cluster, BOB, &FileRef::Id(id)).is_none());
     // Bob's shares keep working, and an admin can find his files.
-    assert_eq!(stat(&cluster, EVE, &FileRef::Id(id)).map(|stat| stat.access), Some(Access::Write));
+    assert_eq!(stat(&cluster, EVE, &FileRef::Id(id)).map(|stat| stat.access), Some(AccessLevel::Write));
     lock(&mut cluster, EVE, id);
     cluster.must(command::BreakLock { user: ADA, file: of_bob("/a") }.into());
     lock(&mut cluster, EVE, id);
@@ -118,45 +118,51 @@ fn who_is_disabled_does_nothing_and_has_everything_still() {
     assert!(stat(&cluster, BOB, &file("/a")).is_some());
     // An admin can only be demoted by another admin.
     cluster.must(set(ADA, "bob", None, Some(true)).into());
-    assert_eq!(kind(&mut cluster, set(BOB, "bob", None, Some(false))), RejectionKind::Forbidden);
+    assert_eq!(rejection_kind(&mut cluster, set(BOB, "bob", None, Some(false))), RejectionKind::Forbidden);
     cluster.must(set(BOB, "ada", None, Some(false)).into());
-    assert_eq!(kind(&mut cluster, set(ADA, "bob", None, Some(false))), RejectionKind::Forbidden);
-    cluster.sound();
+    assert_eq!(rejection_kind(&mut cluster, set(ADA, "bob", None, Some(false))), RejectionKind::Forbidden);
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_password_is_set_by_a_code_once_and_in_its_time() {
+fn password_code_is_single_use_and_expires() {
     let mut cluster = Cluster::new();
     let (code_hash, ttl_ms) = (Sha256([7; 32]), 60_000);
     let add = command::AddAccount { user: ADA, username: "eve".to_owned(), code_hash, ttl_ms };
-    assert_eq!(kind(&mut cluster, command::AddAccount { user: BOB, ..add.clone() }), RejectionKind::Forbidden);
-    assert_eq!(kind(&mut cluster, command::AddAccount { ttl_ms: 1, ..add.clone() }), RejectionKind::InvalidRequest);
+    assert_eq!(
+        rejection_kind(&mut cluster, command::AddAccount { user: BOB, ..add.clone() }),
+        RejectionKind::Forbidden
+    );
+    assert_eq!(
+        rejection_kind(&mut cluster, command::AddAccount { ttl_ms: 1, ..add.clone() }),
+        RejectionKind::InvalidRequest
+    );
     cluster.must(add.clone().into());
-    assert_eq!(kind(&mut cluster, add), RejectionKind::AlreadyExists);
+    assert_eq!(rejection_kind(&mut cluster, add), RejectionKind::AlreadyExists);
     let by = |mark: u8, user| {
         let (password_hash, proof) = ("new".to_owned(), PasswordProof::Code(Sha256([mark; 32])));
         command::SetPassword { user, password_hash, proof, keep: None }
     };
-    assert_eq!(kind(&mut cluster, by(8, EVE)), RejectionKind::Forbidden);
-    assert_eq!(kind(&mut cluster, by(7, BOB)), RejectionKind::Forbidden, "it is eve's");
+    assert_eq!(rejection_kind(&mut cluster, by(8, EVE)), RejectionKind::Forbidden);
+    assert_eq!(rejection_kind(&mut cluster, by(7, BOB)), RejectionKind::Forbidden, "it is eve's");
     cluster.must(by(7, EVE).into());
-    assert_eq!(kind(&mut cluster, by(7, EVE)), RejectionKind::Forbidden, "it is used up");
+    assert_eq!(rejection_kind(&mut cluster, by(7, EVE)), RejectionKind::Forbidden, "it is used up");
 
     let reset = command::ResetPassword { user: ADA, username: "eve".to_owned(), code_hash, ttl_ms };
     cluster.must(reset.clone().into());
     let known = PasswordProof::Known("new".to_owned());
     let old = command::SetPassword { user: EVE, password_hash: "x".to_owned(), proof: known, keep: None };
-    assert_eq!(kind(&mut cluster, old), RejectionKind::Forbidden, "the old one is void");
+    assert_eq!(rejection_kind(&mut cluster, old), RejectionKind::Forbidden, "the old one is void");
     cluster.now += ttl_ms;
-    assert_eq!(kind(&mut cluster, by(7, EVE)), RejectionKind::Forbidden, "its time is over");
+    assert_eq!(rejection_kind(&mut cluster, by(7, EVE)), RejectionKind::Forbidden, "its time is over");
     cluster.must(reset.into());
     cluster.must(by(7, EVE).into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// Bob has a tree with versions, locks, given and received grants, retention settings, a trashed file and an upload.
-fn rich() -> (Cluster, FileId) {
-    let mut cluster = three();
+fn populated_cluster() -> (Cluster, FileId) {
+    let mut cluster = with_three_users();
     for number in 0..40 {
         write(&mut cluster, BOB, &format!("/d{}/e/{number}", number % 3));
     }
@@ -203,37 +209,37 @@ fn rich() -> (Cluster, FileId) {
             length: None,
             idle_ms: 60_000,
             hash: vec![0; 105],
-            purpose: ringmaster_domain::terms::Purpose::write(at("/sent")),
+            purpose: ringmaster_domain::terms::UploadPurpose::write(at("/sent")),
             attributes: None,
         }
         .into(),
     );
     cluster.must(set(ADA, "bob", None, Some(true)).into());
     cluster.must(command::MakeInvite { user: BOB, hash: Sha256([5; 32]), ttl_ms: 60_000 }.into());
-    cluster.sound();
+    cluster.assert_consistent();
     (cluster, id)
 }
 
 #[test]
-fn an_heir_gets_everything_as_it_was() {
+fn heir_receives_everything_unchanged() {
     for limit in [1, 7, 800] {
-        let (mut cluster, id) = rich();
+        let (mut cluster, id) = populated_cluster();
         // A name that is taken gets a number.
         write(&mut cluster, EVE, "/bob");
         cluster.must(remove(Some("eve")).into());
         assert!(cluster.touched <= 40, "{}", cluster.touched);
-        cluster.sound();
+        cluster.assert_consistent();
         // The heir owns the files immediately.
-        let steps = finish(&mut cluster, limit, |cluster, step| {
+        let steps = finish_removal(&mut cluster, limit, |cluster, step| {
             let seen = stat(cluster, EVE, &FileRef::Id(id)).expect("it is hers");
-            assert_eq!((seen.access, seen.path.to_string().as_str()), (Access::Owner, "/bob-2/d0/shared"));
-            assert_eq!(kind(cluster, remove(Some("eve"))), RejectionKind::NotFound);
+            assert_eq!((seen.access, seen.path.to_string().as_str()), (AccessLevel::Owner, "/bob-2/d0/shared"));
+            assert_eq!(rejection_kind(cluster, remove(Some("eve"))), RejectionKind::NotFound);
             if step == 2 {
                 write(cluster, EVE, "/bob-2/d2/new/deep");
                 let content = cluster.content();
                 let update =
                     command::Update { user: EVE, file: FileRef::Id(id), content, precondition: None, lock: None };
-                assert_eq!(kind(cluster, update), RejectionKind::Locked, "ada's lock stands");
+                assert_eq!(rejection_kind(cluster, update), RejectionKind::Locked, "ada's lock stands");
             }
         });
         assert!(limit > 7 || steps > 5, "{steps}");
@@ -241,7 +247,7 @@ fn an_heir_gets_everything_as_it_was() {
         assert_eq!((seen.owner_id, seen.content.as_ref().map(|content| content.version.0)), (EVE, Some(4)));
         assert_eq!(seen.lock.map(|lock| lock.owner), Some("ada".to_owned()));
         let access = stat(&cluster, ADA, &FileRef::Id(id)).map(|stat| stat.access);
-        assert_eq!(access, Some(Access::Write), "what was shared stays shared");
+        assert_eq!(access, Some(AccessLevel::Write), "what was shared stays shared");
         let versions =
             query::versions(&cluster.store, EVE, &FileRef::Id(id), None, 10).expect("no fault").expect("hers");
         assert_eq!(versions.versions.len(), 4);
@@ -274,21 +280,25 @@ fn an_heir_gets_everything_as_it_was() {
         while let Outcome::Progress { more: true, .. } =
             cluster.must(command::Reap { limit: 1000, ..Default::default() }.into())
         {}
-        cluster.sound();
+        cluster.assert_consistent();
         let usage = query::usage(&cluster.store, EVE).expect("no fault");
         assert_eq!((usage.files, usage.bytes), (2, 20), "{usage:?}");
     }
 }
 
 #[test]
-fn nothing_is_moved_or_removed_that_the_walk_would_miss() {
-    let (mut cluster, id) = rich();
+fn handover_blocks_moves_and_deletions_that_it_would_miss() {
+    let (mut cluster, id) = populated_cluster();
     cluster.must(remove(Some("eve")).into());
     let moved =
         |user, from: FileRef, to: PathRef| command::Move { break_locks: true, ..command::Move::new(user, from, to) };
     let into = |path: &str| PathRef { owner: Some("eve".to_owned()), path: FilePath::parse(path).expect("a path") };
     for from in ["/bob", "/bob/d0", "/bob/d0/e/0"] {
-        assert_eq!(kind(&mut cluster, moved(EVE, file(from), at("/elsewhere"))), RejectionKind::Locked, "{from}");
+        assert_eq!(
+            rejection_kind(&mut cluster, moved(EVE, file(from), at("/elsewhere"))),
+            RejectionKind::Locked,
+            "{from}"
+        );
         let delete = command::Delete {
             user: EVE,
             file: file(from),
@@ -298,44 +308,44 @@ fn nothing_is_moved_or_removed_that_the_walk_would_miss() {
             permanently: true,
             break_locks: true,
         };
-        assert_eq!(kind(&mut cluster, delete), RejectionKind::Locked, "{from}");
+        assert_eq!(rejection_kind(&mut cluster, delete), RejectionKind::Locked, "{from}");
     }
     let by_ada = moved(ADA, FileRef::Id(id), into("/bob/d0/moved"));
-    assert_eq!(kind(&mut cluster, command::Move { break_locks: false, ..by_ada }), RejectionKind::Locked);
+    assert_eq!(rejection_kind(&mut cluster, command::Move { break_locks: false, ..by_ada }), RejectionKind::Locked);
     // Nothing can be accessed or created under the old username.
     let at_bob = PathRef { owner: Some("bob".to_owned()), path: FilePath::parse("/new").expect("a path") };
     assert_eq!(
-        kind(&mut cluster, command::Mkdir { user: ADA, at: at_bob, keeps_nothing: false }),
+        rejection_kind(&mut cluster, command::Mkdir { user: ADA, at: at_bob, keeps_nothing: false }),
         RejectionKind::NotFound
     );
     assert!(stat(&cluster, ADA, &of_bob("/d0/shared")).is_none());
     let share =
         command::Share { user: EVE, file: file("/theirs"), with: "bob".to_owned(), permission: Permission::Read };
-    assert_eq!(kind(&mut cluster, share), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, share), RejectionKind::NotFound);
     // Until the handover is done, the heir cannot be removed and no backup can start.
     let heir = command::RemoveAccount { user: ADA, username: "eve".to_owned(), heir: None };
-    assert_eq!(kind(&mut cluster, heir), RejectionKind::TooManyRequests);
+    assert_eq!(rejection_kind(&mut cluster, heir), RejectionKind::TooManyRequests);
     let hold = command::Hold { hold_id: HoldId(1), ttl_ms: 60_000, renew: false };
-    assert_eq!(kind(&mut cluster, hold.clone()), RejectionKind::TooManyRequests);
-    finish(&mut cluster, 100, |_, _| {});
+    assert_eq!(rejection_kind(&mut cluster, hold.clone()), RejectionKind::TooManyRequests);
+    finish_removal(&mut cluster, 100, |_, _| {});
     cluster.must(hold.into());
     cluster.must(moved(EVE, file("/bob"), at("/elsewhere")).into());
     let eve = command::RemoveAccount { user: ADA, username: "eve".to_owned(), heir: None };
-    assert_eq!(kind(&mut cluster, eve), RejectionKind::TooManyRequests, "while a backup is taken");
-    cluster.sound();
+    assert_eq!(rejection_kind(&mut cluster, eve), RejectionKind::TooManyRequests, "while a backup is taken");
+    cluster.assert_consistent();
 }
 
 #[test]
-fn without_an_heir_it_is_in_the_trash_of_the_admin() {
+fn without_an_heir_files_go_to_the_admins_trash() {
     for (trash_ms, limit) in [(1_000_000, 3), (1_000_000, 800), (0, 3)] {
-        let (mut cluster, id) = rich();
+        let (mut cluster, id) = populated_cluster();
         let policy = query::policy(&cluster.store).expect("no fault");
         cluster.must(command::SetPolicy(Policy { trash_ms, ..policy }).into());
         let before = query::usage(&cluster.store, ADA).expect("no fault").files;
         cluster.must(remove(None).into());
-        cluster.sound();
+        cluster.assert_consistent();
         assert!(stat(&cluster, ADA, &FileRef::Id(id)).is_none());
-        finish(&mut cluster, limit, |_, _| {});
+        finish_removal(&mut cluster, limit, |_, _| {});
         let trash = query::trash(&cluster.store, ADA, None, 10).expect("no fault").expect("ada's");
         if trash_ms == 0 {
             assert!(trash.entries.is_empty());
@@ -343,25 +353,25 @@ fn without_an_heir_it_is_in_the_trash_of_the_admin() {
                 cluster.must(command::Reap { limit: 1000, ..Default::default() }.into())
             {}
             assert_eq!(query::usage(&cluster.store, ADA).expect("no fault").files, before);
-            cluster.sound();
+            cluster.assert_consistent();
             continue;
         }
         assert_eq!(trash.entries.len(), 1);
         let root = trash.entries[0].file_id;
         cluster.must(command::RestoreTrashed { user: ADA, file_id: root, to: None }.into());
         let seen = stat(&cluster, ADA, &FileRef::Id(id)).expect("it is back");
-        assert_eq!((seen.access, seen.path.to_string().as_str()), (Access::Owner, "/bob/d0/shared"));
-        cluster.sound();
+        assert_eq!((seen.access, seen.path.to_string().as_str()), (AccessLevel::Owner, "/bob/d0/shared"));
+        cluster.assert_consistent();
     }
 }
 
 /// The trashed tree becomes due for reaping during the handover.
 #[test]
-fn what_leaves_the_trash_meanwhile_is_counted_right() {
-    let (mut cluster, _) = rich();
+fn emptying_the_trash_during_a_handover_keeps_usage_correct() {
+    let (mut cluster, _) = populated_cluster();
     cluster.must(remove(None).into());
     let mut emptied = false;
-    finish(&mut cluster, 2, |cluster, step| {
+    finish_removal(&mut cluster, 2, |cluster, step| {
         if step == 4 {
             cluster.must(command::EmptyTrash { user: ADA, file_id: None }.into());
             emptied = true;
@@ -372,30 +382,30 @@ fn what_leaves_the_trash_meanwhile_is_counted_right() {
         cluster.must(command::Reap { limit: 1000, ..Default::default() }.into())
     {}
     assert_eq!(query::usage(&cluster.store, ADA).expect("no fault").files, 0);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_large_account_goes_in_steps_and_a_deep_one_where_there_is_room() {
-    let mut cluster = three();
+fn handover_is_batched_and_respects_the_depth_limit() {
+    let mut cluster = with_three_users();
     for number in 0..900 {
         write(&mut cluster, BOB, &format!("/{}/{number}", number % 7));
     }
     cluster.must(remove(Some("eve")).into());
-    assert!(finish(&mut cluster, u32::MAX, |_, _| {}) > 3);
+    assert!(finish_removal(&mut cluster, u32::MAX, |_, _| {}) > 3);
     cluster.signup("bob");
     let bob = UserId(4);
     let deep: String = (0..128).map(|_| "/x").collect();
     cluster.must(command::Mkdir { user: bob, at: at(&deep), keeps_nothing: false }.into());
-    assert_eq!(kind(&mut cluster, remove(Some("eve"))), RejectionKind::InvalidPath);
-    cluster.sound();
+    assert_eq!(rejection_kind(&mut cluster, remove(Some("eve"))), RejectionKind::InvalidPath);
+    cluster.assert_consistent();
     assert!(query::user_by_name(&cluster.store, "bob").expect("no fault").is_some_and(|bob| !bob.disabled));
     cluster.must(remove(None).into());
-    finish(&mut cluster, 800, |_, _| {});
+    finish_removal(&mut cluster, 800, |_, _| {});
 }
 
 #[test]
-fn a_backup_has_who_is_disabled_and_neither_codes_nor_invitations() {
+fn backup_keeps_disabled_state_but_no_codes_or_invitations() {
     let (mut old, mut new) = (Cluster::new(), crate::cases::backup::new_cluster());
     old.must(set(ADA, "bob", Some(true), Some(true)).into());
     let (code_hash, ttl_ms) = (Sha256([7; 32]), 60_000);
@@ -406,7 +416,7 @@ fn a_backup_has_who_is_disabled_and_neither_codes_nor_invitations() {
     let backup = Sha256([5; 32]);
     new.must(crate::cases::backup::restore(backup, rows, &old));
     new.must(crate::cases::backup::seal(backup, &old));
-    new.sound();
+    new.assert_consistent();
     let user = |name: &str| query::user_by_name(&new.store, name).expect("no fault").expect("it was taken over");
     assert!(user("bob").disabled && user("bob").admin && !user("eve").disabled);
     assert_eq!(user("eve").code, None);

@@ -28,7 +28,7 @@ fn set(
     command::SetRetention { user: ADA, directory: file(path), versions_keep, versions_ms, trash_ms }
 }
 
-fn kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
+fn rejection_kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
     cluster.run(command.into()).expect_err("it is refused").kind
 }
 
@@ -39,7 +39,7 @@ fn update(cluster: &mut Cluster, path: &str) {
 }
 
 /// The old versions of a file, with the days for which each is kept.
-fn kept(cluster: &Cluster, path: &str) -> Vec<(u64, u64)> {
+fn old_versions(cluster: &Cluster, path: &str) -> Vec<(u64, u64)> {
     let page = query::versions(&cluster.store, ADA, &file(path), None, 100).expect("no fault").expect("ada may");
     let days = |until: u64| (until - cluster.now) / DAY;
     page.versions.iter().filter_map(|old| Some((old.version.0, days(old.kept_until?.0)))).collect()
@@ -52,7 +52,7 @@ fn trash(cluster: &Cluster) -> Vec<(String, u64)> {
     page.entries.into_iter().map(row).collect()
 }
 
-fn asked(cluster: &Cluster, path: &str) -> RetentionStat {
+fn retention_of(cluster: &Cluster, path: &str) -> RetentionStat {
     query::retention(&cluster.store, ADA, &file(path)).expect("no fault").expect("ada may")
 }
 
@@ -67,61 +67,61 @@ fn reap(cluster: &mut Cluster) {
 }
 
 #[test]
-fn the_nearest_directory_that_says_counts_value_by_value() {
+fn each_value_comes_from_the_nearest_directory_that_sets_it() {
     let mut cluster = cluster();
     for path in ["/a", "/d/a", "/d/e/a"] {
         cluster.write(path);
     }
     cluster.must(set("/d", Some(1), None, Some(30 * DAY)).into());
     cluster.must(set("/d/e", Some(0), Some(DAY), None).into());
-    cluster.sound();
+    cluster.assert_consistent();
     let counts = |path| {
-        let stat = asked(&cluster, path);
+        let stat = retention_of(&cluster, path);
         (stat.versions_keep, stat.versions_ms / DAY, stat.trash_ms / DAY)
     };
     assert_eq!((counts("/"), counts("/a")), ((2, 10, 5), (2, 10, 5)), "what is above is left alone");
     assert_eq!((counts("/d"), counts("/d/a")), ((1, 10, 30), (1, 10, 30)));
     assert_eq!((counts("/d/e"), counts("/d/e/a")), ((0, 1, 30), (0, 1, 30)));
     let own = Retention { owner: ADA, versions_keep: Some(0), versions_ms: Some(DAY), trash_ms: None };
-    assert_eq!((asked(&cluster, "/d/e").own, asked(&cluster, "/d/e/a").own), (own, Retention::default()));
+    assert_eq!((retention_of(&cluster, "/d/e").own, retention_of(&cluster, "/d/e/a").own), (own, Retention::default()));
 
     for _ in 0..3 {
         for path in ["/a", "/d/a", "/d/e/a"] {
             update(&mut cluster, path);
         }
-        cluster.sound();
+        cluster.assert_consistent();
     }
-    assert_eq!(kept(&cluster, "/a"), [(3, 10), (2, 10)]);
-    assert_eq!(kept(&cluster, "/d/a"), [(3, 10)]);
-    assert_eq!(kept(&cluster, "/d/e/a"), []);
+    assert_eq!(old_versions(&cluster, "/a"), [(3, 10), (2, 10)]);
+    assert_eq!(old_versions(&cluster, "/d/a"), [(3, 10)]);
+    assert_eq!(old_versions(&cluster, "/d/e/a"), []);
     for path in ["/a", "/d/a", "/d/e/a"] {
         cluster.delete(path).expect("ada may");
     }
     assert_eq!(trash(&cluster), [("/a".to_owned(), 5), ("/d/a".to_owned(), 30), ("/d/e/a".to_owned(), 30)]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_root_says_it_for_the_whole_tree_and_of_no_other() {
+fn root_retention_applies_only_to_its_own_tree() {
     let mut cluster = cluster();
     cluster.must(set("/", Some(0), Some(0), Some(0)).into());
     cluster.write("/a");
     update(&mut cluster, "/a");
-    assert_eq!(kept(&cluster, "/a"), []);
+    assert_eq!(old_versions(&cluster, "/a"), []);
     cluster.delete("/a").expect("ada may");
     assert_eq!(trash(&cluster), []);
     let bobs = query::retention(&cluster.store, BOB, &file("/")).expect("no fault").expect("his own");
     assert_eq!(bobs.versions_keep, 2);
     // The cluster's policy applies again once the settings are cleared.
     cluster.must(set("/", None, None, None).into());
-    assert_eq!((rows(&cluster), asked(&cluster, "/").trash_ms), (0, 5 * DAY));
+    assert_eq!((rows(&cluster), retention_of(&cluster, "/").trash_ms), (0, 5 * DAY));
     cluster.must(set("/", None, None, None).into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// Retention also applies when an old version is restored, and to writers in another user's tree.
 #[test]
-fn a_return_keeps_by_where_the_file_is_whoever_brings_it_back() {
+fn version_restore_uses_the_retention_of_the_files_directory() {
     let mut cluster = cluster();
     cluster.write("/d/a");
     update(&mut cluster, "/d/a");
@@ -129,13 +129,13 @@ fn a_return_keeps_by_where_the_file_is_whoever_brings_it_back() {
     cluster.must(share.into());
     cluster.must(set("/d", Some(9), Some(90 * DAY), None).into());
     let theirs = FileRef::Path(ringmaster_domain::terms::PathRef { owner: Some("ada".to_owned()), ..at("/d/a") });
-    let by_id = FileRef::Id(asked(&cluster, "/d/a").file_id);
+    let by_id = FileRef::Id(retention_of(&cluster, "/d/a").file_id);
     for reference in [theirs.clone(), by_id.clone()] {
         let back =
             command::RestoreVersion { user: BOB, file: reference, version: Version(1), precondition: None, lock: None };
         cluster.must(back.into());
     }
-    assert_eq!(kept(&cluster, "/d/a"), [(3, 90), (2, 90), (1, 10)], "what is kept already keeps its time");
+    assert_eq!(old_versions(&cluster, "/d/a"), [(3, 90), (2, 90), (1, 10)], "what is kept already keeps its time");
     let delete = command::Delete {
         user: BOB,
         file: by_id,
@@ -149,27 +149,30 @@ fn a_return_keeps_by_where_the_file_is_whoever_brings_it_back() {
     assert_eq!(trash(&cluster), [("/d/a".to_owned(), 5)]);
     // A writer can read the effective retention, but cannot set it.
     let of_others = command::SetRetention { user: BOB, directory: theirs, ..set("/", Some(1), None, None) };
-    assert_eq!(kind(&mut cluster, of_others.clone()), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, of_others.clone()), RejectionKind::NotFound);
     let directory = FileRef::Path(ringmaster_domain::terms::PathRef { owner: Some("ada".to_owned()), ..at("/d") });
     let seen = query::retention(&cluster.store, BOB, &directory).expect("no fault").expect("bob may write there");
     assert_eq!((seen.versions_keep, seen.own.versions_keep), (9, Some(9)));
-    assert_eq!(kind(&mut cluster, command::SetRetention { directory, ..of_others }), RejectionKind::Forbidden);
+    assert_eq!(
+        rejection_kind(&mut cluster, command::SetRetention { directory, ..of_others }),
+        RejectionKind::Forbidden
+    );
 }
 
 /// A deletion fixes `until` for the whole subtree, from the effective retention of the deleted directory.
 #[test]
-fn a_directory_goes_by_its_own_values_and_those_below_it_count_no_more() {
+fn deleted_directory_ignores_retention_of_subdirectories() {
     let mut cluster = cluster();
     cluster.write("/d/e/a");
     cluster.write("/t/a");
     cluster.must(set("/d", None, None, Some(365 * DAY)).into());
     cluster.must(set("/d/e", Some(1), None, Some(DAY)).into());
     cluster.must(set("/t", None, None, Some(0)).into());
-    let id = asked(&cluster, "/d").file_id;
+    let id = retention_of(&cluster, "/d").file_id;
     cluster.delete("/d").expect("ada may");
     cluster.delete("/t").expect("ada may");
     assert_eq!(trash(&cluster), [("/d".to_owned(), 365)], "what is kept for no time is gone at once");
-    cluster.sound();
+    cluster.assert_consistent();
     reap(&mut cluster);
     assert_eq!(rows(&cluster), 2, "those in the trash keep theirs, and come back with them");
     assert_eq!(query::retentions(&cluster.store, ADA).expect("no fault").expect("an account"), []);
@@ -177,7 +180,7 @@ fn a_directory_goes_by_its_own_values_and_those_below_it_count_no_more() {
     let listed = query::retentions(&cluster.store, ADA).expect("no fault").expect("an account");
     let listed: Vec<_> = listed.iter().map(|stat| (stat.path.to_string(), stat.own.trash_ms)).collect();
     assert_eq!(listed, [("/d".to_owned(), Some(365 * DAY)), ("/d/e".to_owned(), Some(DAY))]);
-    cluster.sound();
+    cluster.assert_consistent();
 
     // The retention row is deleted with its directory, either immediately or by the reaper.
     let forever = |path: &str| command::Delete {
@@ -195,28 +198,28 @@ fn a_directory_goes_by_its_own_values_and_those_below_it_count_no_more() {
     cluster.write("/d/more");
     cluster.must(forever("/d").into());
     assert_eq!(rows(&cluster), 1, "not reaped yet");
-    cluster.sound();
+    cluster.assert_consistent();
     reap(&mut cluster);
     assert_eq!(rows(&cluster), 0);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn a_move_takes_a_directorys_values_along_and_a_file_goes_by_where_it_hangs() {
+fn moved_directory_keeps_its_retention_and_moved_file_inherits() {
     let mut cluster = cluster();
     cluster.write("/long/a");
     cluster.write("/plain/b");
     cluster.must(set("/long", None, None, Some(50 * DAY)).into());
     cluster.relocate("/long/a", "/plain/a").expect("the place is free");
-    assert_eq!(asked(&cluster, "/plain/a").trash_ms, 5 * DAY);
+    assert_eq!(retention_of(&cluster, "/plain/a").trash_ms, 5 * DAY);
     cluster.relocate("/plain", "/long/plain").expect("the place is free");
-    assert_eq!(asked(&cluster, "/long/plain/b").trash_ms, 50 * DAY);
+    assert_eq!(retention_of(&cluster, "/long/plain/b").trash_ms, 50 * DAY);
     cluster.relocate("/long", "/other").expect("the place is free");
-    assert_eq!(asked(&cluster, "/other/plain/b").trash_ms, 50 * DAY);
+    assert_eq!(retention_of(&cluster, "/other/plain/b").trash_ms, 50 * DAY);
     // A copy is a new file.
     cluster.must(command::CopyFile::new(ADA, file("/other/plain/b"), at("/copy")).into());
-    assert_eq!(asked(&cluster, "/copy").trash_ms, 5 * DAY);
-    cluster.sound();
+    assert_eq!(retention_of(&cluster, "/copy").trash_ms, 5 * DAY);
+    cluster.assert_consistent();
 }
 
 /// After the limit is lowered, updates drop the surplus versions in bounded steps.
@@ -228,30 +231,30 @@ fn lower_values_count_from_the_next_update_on() {
     for _ in 0..20 {
         update(&mut cluster, "/d/a");
     }
-    assert_eq!(kept(&cluster, "/d/a").len(), 20);
+    assert_eq!(old_versions(&cluster, "/d/a").len(), 20);
     cluster.must(set("/d", Some(3), None, None).into());
-    assert_eq!(kept(&cluster, "/d/a").len(), 20, "nothing goes by itself");
+    assert_eq!(old_versions(&cluster, "/d/a").len(), 20, "nothing goes by itself");
     for left in [13, 6, 3] {
         update(&mut cluster, "/d/a");
-        assert_eq!(kept(&cluster, "/d/a").len(), left);
-        cluster.sound();
+        assert_eq!(old_versions(&cluster, "/d/a").len(), left);
+        cluster.assert_consistent();
     }
     // If no version is kept, the replaced content frees quota for the new content.
     cluster.must(set("/d", None, Some(0), None).into());
     let used = query::usage(&cluster.store, ADA).expect("no fault").bytes;
     cluster.must(command::SetQuota { user: ADA, max_bytes: Some(used), max_files: None }.into());
-    let ahead = query::precheck_update(&cluster.store, ADA, &file("/d/a"), None, None, &[], 10).expect("no fault");
-    assert_eq!(ahead.map_err(|no| no.kind), Ok(10));
+    let precheck = query::precheck_update(&cluster.store, ADA, &file("/d/a"), None, None, &[], 10).expect("no fault");
+    assert_eq!(precheck.map_err(|rejection| rejection.kind), Ok(10));
     update(&mut cluster, "/d/a");
     cluster.must(set("/d", None, None, None).into());
-    let ahead = query::precheck_update(&cluster.store, ADA, &file("/d/a"), None, None, &[], 30).expect("no fault");
-    assert_eq!(ahead.map_err(|no| no.kind), Err(RejectionKind::QuotaExceeded));
-    cluster.sound();
+    let precheck = query::precheck_update(&cluster.store, ADA, &file("/d/a"), None, None, &[], 30).expect("no fault");
+    assert_eq!(precheck.map_err(|rejection| rejection.kind), Err(RejectionKind::QuotaExceeded));
+    cluster.assert_consistent();
 }
 
 /// The long-lived versions are older than many versions that have expired since.
 #[test]
-fn what_has_ended_in_between_keeps_no_version_that_is_too_many() {
+fn surplus_versions_are_pruned_across_expired_ones() {
     let mut cluster = cluster();
     cluster.write("/d/a");
     cluster.must(set("/d", Some(1000), Some(3000 * DAY), None).into());
@@ -266,14 +269,14 @@ fn what_has_ended_in_between_keeps_no_version_that_is_too_many() {
     cluster.must(set("/d", Some(1000), Some(3000 * DAY), None).into());
     update(&mut cluster, "/d/a");
     update(&mut cluster, "/d/a");
-    let numbers = |cluster: &Cluster| kept(cluster, "/d/a").into_iter().map(|old| old.0).collect::<Vec<_>>();
+    let numbers = |cluster: &Cluster| old_versions(cluster, "/d/a").into_iter().map(|old| old.0).collect::<Vec<_>>();
     assert_eq!(numbers(&cluster), [504, 503, 2, 1]);
     cluster.must(set("/d", Some(2), Some(3000 * DAY), None).into());
     update(&mut cluster, "/d/a");
     assert_eq!(numbers(&cluster), [505, 504]);
     update(&mut cluster, "/d/a");
     assert_eq!(numbers(&cluster), [506, 505]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -293,19 +296,19 @@ fn absurd_values_are_refused_and_change_nothing() {
         assert_eq!(refused.kind, RejectionKind::InvalidRequest, "{wrong:?}");
         assert!(!refused.detail.is_empty());
     }
-    assert_eq!(kind(&mut cluster, set("/no", Some(1), None, None)), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, set("/no", Some(1), None, None)), RejectionKind::NotFound);
     let nobody = command::SetRetention { user: UserId(9), ..set("/d", Some(1), None, None) };
-    assert_eq!(kind(&mut cluster, nobody), RejectionKind::Unauthenticated);
-    assert_eq!(asked(&cluster, "/d").versions_ms, 1);
+    assert_eq!(rejection_kind(&mut cluster, nobody), RejectionKind::Unauthenticated);
+    assert_eq!(retention_of(&cluster, "/d").versions_ms, 1);
     cluster.must(set("/d", Some(100_000), Some(TEN_YEARS), Some(TEN_YEARS)).into());
     update(&mut cluster, "/d/a");
     cluster.delete("/d").expect("ada may");
     assert_eq!(trash(&cluster), [("/d".to_owned(), 3650)]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn the_directories_that_say_it_are_few() {
+fn directories_with_retention_are_limited() {
     let mut cluster = cluster();
     for number in 0..101 {
         cluster.mkdir(&format!("/{number:03}"));
@@ -332,18 +335,18 @@ fn the_directories_that_say_it_are_few() {
             let answer = cluster.run(command::SetRetention { user, directory, ..set("/", Some(1), None, None) }.into());
             let room = user.0 < 12;
             assert_eq!(
-                answer.map(drop).map_err(|no| no.kind),
+                answer.map(drop).map_err(|rejection| rejection.kind),
                 if room { Ok(()) } else { Err(RejectionKind::QuotaExceeded) }
             );
         }
     }
     assert_eq!(rows(&cluster), 1000);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// Tests only `check`. The `faults` tests cover invalid rows in a restore.
 #[test]
-fn a_row_of_no_directory_is_found() {
+fn check_detects_retention_without_a_directory() {
     use ringmaster_domain::{Store as _, check};
     let mut cluster = cluster();
     let id = cluster.write("/a").file_id;

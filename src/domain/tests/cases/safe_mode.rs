@@ -1,6 +1,6 @@
 //! Safe mode and the quarantine of orphans.
 
-use ringmaster_domain::plan::{Observed, Task, plan};
+use ringmaster_domain::plan::{LeaderObservations, MaintenanceTask, plan};
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::{BlobId, Command, CopyAt, CopyId, Epoch, Outcome, RejectionKind, ServerId, command, query};
 
@@ -10,7 +10,7 @@ const SERVER: ServerId = ServerId(1);
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 fn quarantine(blobs: std::ops::Range<u128>, size: u64) -> Command {
-    let orphans = blobs.map(|blob| command::Orphan { blob_id: BlobId(blob), copy_id: CopyId(9), size }).collect();
+    let orphans = blobs.map(|blob| command::OrphanCopy { blob_id: BlobId(blob), copy_id: CopyId(9), size }).collect();
     command::Quarantine { server_id: SERVER, orphans, needs_confirmation: false }.into()
 }
 
@@ -25,8 +25,10 @@ fn leave(cluster: &mut Cluster) {
 
 fn erased(cluster: &Cluster, pressed: bool) -> usize {
     let (now, pressed) = (cluster.time(), pressed.then_some(SERVER).into_iter().collect());
-    let planned = plan(&cluster.store, &Observed { now, pressed, unread_before: now, ..Observed::default() }).unwrap();
-    planned.tasks.iter().map(|task| if let Task::Erase(copies) = task { copies.len() } else { 0 }).sum()
+    let planned =
+        plan(&cluster.store, &LeaderObservations { now, pressed, unread_before: now, ..LeaderObservations::default() })
+            .unwrap();
+    planned.tasks.iter().map(|task| if let MaintenanceTask::Erase(copies) = task { copies.len() } else { 0 }).sum()
 }
 
 #[test]
@@ -35,7 +37,7 @@ fn every_file_is_examined_after_a_disagreement() {
         let mut cluster = Cluster::new();
         cluster.must(command::SetSafeMode::on(reason, "").into());
         leave(&mut cluster);
-        assert_eq!(ringmaster_domain::query::upkeep(&cluster.store).unwrap().sweeps.len(), sweeps);
+        assert_eq!(ringmaster_domain::query::backlog(&cluster.store).unwrap().sweeps.len(), sweeps);
     }
 }
 
@@ -57,14 +59,14 @@ fn an_orphan_is_kept_for_seven_days_unless_its_own_server_is_full() {
 }
 
 #[test]
-fn a_copy_of_a_blob_that_is_named_on_another_server_is_no_orphan() {
+fn copy_of_a_blob_recorded_elsewhere_is_not_an_orphan() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     cluster.server(3);
     let servers = query::servers(&cluster.store).unwrap();
     let is_named = |blob: &BlobId| query::extent_of_blob(&cluster.store, &servers, *blob).unwrap().is_some();
     let blob_id = (0..10).map(BlobId).find(is_named).unwrap();
-    let orphans = vec![command::Orphan { blob_id, copy_id: CopyId(9), size: 1 }];
+    let orphans = vec![command::OrphanCopy { blob_id, copy_id: CopyId(9), size: 1 }];
     let outcome =
         cluster.must(command::Quarantine { server_id: ServerId(3), orphans, needs_confirmation: false }.into());
     assert_eq!(outcome, Outcome::Progress { rows: 0, more: false });
@@ -85,7 +87,7 @@ fn too_many_orphans_within_a_day_turn_safe_mode_on_until_they_are_accepted() {
     assert_eq!(reasons(&cluster), [], "64 of these were accepted");
     cluster.must(quarantine(800..801, 1 << 30));
     assert_eq!(reasons(&cluster), [SafeModeReason::TooManyOrphans]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -99,8 +101,9 @@ fn an_unidentified_orphan_is_not_erased_once_its_blob_is_recorded_there() {
     (cluster.now, unrecorded.now) = (DAY_MS, DAY_MS);
     assert_eq!([erased(&unrecorded, false), erased(&cluster, false)], [1, 0]);
     assert_eq!(query::copy_state(&cluster.store, copy).unwrap(), query::CopyState::Unknown);
-    let planned = plan(&cluster.store, &Observed { now: cluster.time(), ..Observed::default() }).unwrap();
-    assert!(planned.tasks.contains(&Task::Propose(command::Deleted { copies: vec![copy] }.into())));
+    let planned =
+        plan(&cluster.store, &LeaderObservations { now: cluster.time(), ..LeaderObservations::default() }).unwrap();
+    assert!(planned.tasks.contains(&MaintenanceTask::Propose(command::Deleted { copies: vec![copy] }.into())));
 }
 
 #[test]
@@ -112,7 +115,7 @@ fn nothing_is_condemned_in_safe_mode() {
 }
 
 #[test]
-fn only_an_admin_who_has_seen_every_cause_turns_it_off() {
+fn leaving_safe_mode_needs_an_admin_to_accept_every_cause() {
     let mut cluster = Cluster::new();
     let by_bob = command::SetSafeMode { admin: Some(BOB), ..command::SetSafeMode::on(SafeModeReason::Operator, "") };
     assert_eq!(cluster.run(by_bob.into()).unwrap_err().kind, RejectionKind::Forbidden);
@@ -156,9 +159,9 @@ fn the_quarantine_starts_again_when_safe_mode_is_turned_off() {
 fn an_orphan_from_before_a_restart_stays_until_an_admin_confirms_the_index() {
     let mut cluster = Cluster::new();
     cluster.raise_to_second_schema();
-    cluster.must(command::RaiseSchema { to: command::Raised(ringmaster_domain::Schema::THIRD) }.into());
+    cluster.must(command::RaiseSchema { to: command::TargetSchema(ringmaster_domain::Schema::THIRD) }.into());
     leave(&mut cluster);
-    let orphans = vec![command::Orphan { blob_id: BlobId(500), copy_id: CopyId(9), size: 1 }];
+    let orphans = vec![command::OrphanCopy { blob_id: BlobId(500), copy_id: CopyId(9), size: 1 }];
     cluster.must(command::Quarantine { server_id: SERVER, orphans, needs_confirmation: true }.into());
     cluster.must(command::ServerFull { server_id: SERVER, epoch: Epoch(1), full: true }.into());
     cluster.now = 100 * DAY_MS;

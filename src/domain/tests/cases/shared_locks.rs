@@ -28,7 +28,7 @@ fn shared(ttl_ms: u64) -> NewLock {
 fn lock(cluster: &mut Cluster, user: UserId, path: &str, lock: NewLock) -> Result<LockProof, RejectionKind> {
     let outcome = cluster.run(command::Lock { user, file: of_ada(path), lock }.into()).map_err(|no| no.kind)?;
     let Outcome::Locked { fence, .. } = outcome else { panic!("{outcome:?}") };
-    cluster.sound();
+    cluster.assert_consistent();
     Ok(LockProof { fence, mac_hash: MAC })
 }
 
@@ -38,8 +38,8 @@ fn may_update(cluster: &mut Cluster, user: UserId, lock: Option<LockProof>) -> b
 }
 
 fn holders(cluster: &Cluster) -> Vec<LockProof> {
-    cluster.sound();
-    let standing = query::standing(&cluster.store, ADA, &at("/d/a")).expect("no fault").expect("ada sees it");
+    cluster.assert_consistent();
+    let standing = query::lock_state(&cluster.store, ADA, &at("/d/a")).expect("no fault").expect("ada sees it");
     standing.locks.iter().map(|lock| lock.proof).collect()
 }
 

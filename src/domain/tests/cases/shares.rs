@@ -5,7 +5,7 @@ use ringmaster_domain::{Permission, RejectionKind, Version, command, query};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, file};
 
-fn given(cluster: &Cluster, path: &str) -> Vec<(String, Permission, String)> {
+fn grants_on(cluster: &Cluster, path: &str) -> Vec<(String, Permission, String)> {
     let found = query::shares(&cluster.store, ADA, &file(path)).expect("no fault").expect("it is hers");
     found.into_iter().map(|share| (share.username, share.permission, share.path.to_string())).collect()
 }
@@ -23,7 +23,7 @@ fn received(cluster: &Cluster, limit: usize) -> Vec<String> {
 }
 
 #[test]
-fn an_owner_sees_who_has_access_and_by_what() {
+fn owner_sees_direct_and_inherited_grants() {
     let mut cluster = Cluster::new();
     cluster.signup("carl");
     cluster.write("/d/e/a");
@@ -31,9 +31,9 @@ fn an_owner_sees_who_has_access_and_by_what() {
     cluster.share("/d", "bob");
     cluster.share("/d/e/a", "carl");
     let read = |name: &str, path: &str| (name.to_owned(), Permission::Read, path.to_owned());
-    assert_eq!(given(&cluster, "/d/e/a"), [read("carl", "/d/e/a"), read("bob", "/d")], "the nearest first");
-    assert_eq!(given(&cluster, "/d/e"), [read("bob", "/d")]);
-    assert_eq!(given(&cluster, "/b"), []);
+    assert_eq!(grants_on(&cluster, "/d/e/a"), [read("carl", "/d/e/a"), read("bob", "/d")], "the nearest first");
+    assert_eq!(grants_on(&cluster, "/d/e"), [read("bob", "/d")]);
+    assert_eq!(grants_on(&cluster, "/b"), []);
     let theirs = query::stat(&cluster.store, ADA, &file("/d/e/a")).expect("no fault").expect("it is there").file_id;
     let refused = query::shares(&cluster.store, BOB, &FileRef::Id(theirs)).expect("no fault");
     assert_eq!(
@@ -44,7 +44,7 @@ fn an_owner_sees_who_has_access_and_by_what() {
 }
 
 #[test]
-fn a_receiver_sees_what_was_shared_and_not_what_is_below_it() {
+fn recipient_lists_only_the_roots_of_shares() {
     let mut cluster = Cluster::new();
     for path in ["/d/e/a", "/b", "/c"] {
         cluster.write(path);
@@ -72,7 +72,7 @@ fn a_receiver_sees_what_was_shared_and_not_what_is_below_it() {
 }
 
 #[test]
-fn who_may_read_a_file_may_name_the_version_that_it_has() {
+fn reader_can_request_the_current_version_by_number() {
     let mut cluster = Cluster::new();
     let id = cluster.write("/a").file_id;
     cluster.share("/a", "bob");
@@ -87,13 +87,13 @@ fn share_with_bob(path: &str) -> ringmaster_domain::Command {
 }
 
 /// The shares that Bob has not yet accepted or declined.
-fn waiting(cluster: &Cluster) -> Vec<(ringmaster_domain::FileId, String)> {
-    let found = query::waiting(&cluster.store, BOB).expect("no fault").expect("he may ask");
+fn pending_shares(cluster: &Cluster) -> Vec<(ringmaster_domain::FileId, String)> {
+    let found = query::pending_shares(&cluster.store, BOB).expect("no fault").expect("he may ask");
     found.into_iter().map(|share| (share.file_id, share.name)).collect()
 }
 
 #[test]
-fn a_strangers_share_gives_nothing_until_it_is_accepted() {
+fn pending_share_grants_nothing_until_accepted() {
     let mut cluster = Cluster::new();
     for number in 0..104 {
         cluster.write(&format!("/{number}"));
@@ -102,25 +102,25 @@ fn a_strangers_share_gives_nothing_until_it_is_accepted() {
     cluster.must(command::SetAsksFirst { user: BOB, asks_first: true }.into());
     cluster.share("/1", "bob");
     assert_eq!(received(&cluster, 10), ["/0"]);
-    let id = waiting(&cluster)[0].0;
+    let id = pending_shares(&cluster)[0].0;
     let reads = |cluster: &Cluster| query::stat(&cluster.store, BOB, &FileRef::Id(id)).expect("no fault").is_ok();
     assert!(!reads(&cluster));
-    cluster.sound();
+    cluster.assert_consistent();
     // Sharing again does not bypass acceptance.
     cluster.must(share_with_bob("/1"));
     assert!(!reads(&cluster));
     // A share is not pending while its item is deleted, and is pending again after a restore.
     cluster.delete("/1").expect("it is hers");
-    assert_eq!(waiting(&cluster), []);
+    assert_eq!(pending_shares(&cluster), []);
     cluster.write("/1");
     cluster.share("/1", "bob");
-    let id = waiting(&cluster)[0].0;
+    let id = pending_shares(&cluster)[0].0;
     let answer = |accept| command::AnswerShare { user: BOB, file_id: id, accept };
     cluster.must(answer(true).into());
     assert!(query::stat(&cluster.store, BOB, &FileRef::Id(id)).expect("no fault").is_ok());
     assert_eq!(cluster.run(answer(false).into()).expect_err("it waits no more").kind, RejectionKind::NotFound);
     cluster.must(share_with_bob("/1"));
-    assert_eq!(waiting(&cluster), [], "he has accepted it");
+    assert_eq!(pending_shares(&cluster), [], "he has accepted it");
 
     // Pending shares may use only part of the share limit. Shares from members of Bob's groups need no acceptance.
     for number in 2..102 {
@@ -134,5 +134,5 @@ fn a_strangers_share_gives_nothing_until_it_is_accepted() {
     assert_eq!(paths, ["/0", "/1", "/102"], "whatever waits between them");
     cluster.share("/103", "family");
     assert_eq!(received(&cluster, 10).len(), 4, "a group's is its managers' matter");
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -1,7 +1,7 @@
 //! With open signup, unused accounts expire and leave no rows behind.
 
 use ringmaster_domain::response::Outcome;
-use ringmaster_domain::terms::{Admission, Operation, Policy};
+use ringmaster_domain::terms::{Operation, Policy, SignupAdmission};
 use ringmaster_domain::{Command, HoldId, Permission, Proposal, ReadStore, Sha256, Table, UserId, command, query};
 
 use crate::cases::cluster::{ADA, Cluster, at, file};
@@ -9,11 +9,12 @@ use crate::cases::cluster::{ADA, Cluster, at, file};
 const HOUR: u64 = 60 * 60 * 1000;
 const DAY: u64 = 24 * HOUR;
 /// Longer than an unused account is kept after its last session has ended.
-const WHILE: u64 = 8 * DAY;
+const PAST_EXPIRY: u64 = 8 * DAY;
 
 /// Signs up under an operation, as a node proposes a client's request.
 fn enroll(cluster: &mut Cluster, name: &str) -> UserId {
-    let command = command::Enroll { username: name.to_owned(), password_hash: "hash".to_owned(), by: Admission::Open };
+    let command =
+        command::Enroll { username: name.to_owned(), password_hash: "hash".to_owned(), by: SignupAdmission::Open };
     let operation = Operation {
         user: UserId(0),
         id: name.to_owned(),
@@ -43,7 +44,7 @@ fn mkdir(user: UserId, path: &str) -> Command {
 }
 
 /// Runs the leader's periodic `Expire` and `Reap` jobs to completion.
-fn tidy(cluster: &mut Cluster) {
+fn run_maintenance(cluster: &mut Cluster) {
     for command in
         [Command::from(command::Expire { limit: 500 }), command::Reap { limit: 1000, ..Default::default() }.into()]
     {
@@ -51,7 +52,7 @@ fn tidy(cluster: &mut Cluster) {
             assert!(cluster.touched <= 1100, "{}", cluster.touched);
         }
     }
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// Row counts by table, except for the audit log, which has its own limit, and `Meta`, which holds the cursors of jobs.
@@ -62,44 +63,44 @@ fn rows(cluster: &Cluster) -> Vec<(Table, usize)> {
 }
 
 /// An action that is taken by or for an account.
-type Give = fn(&mut Cluster, UserId);
+type AccountAction = fn(&mut Cluster, UserId);
 
-fn is_there(cluster: &Cluster, name: &str) -> bool {
+fn user_exists(cluster: &Cluster, name: &str) -> bool {
     query::user_by_name(&cluster.store, name).expect("no fault").is_some()
 }
 
 #[test]
-fn a_day_of_signups_and_logins_of_strangers_leaves_the_index_no_larger() {
+fn unused_signups_do_not_grow_the_index() {
     let mut cluster = Cluster::new();
     let before = rows(&cluster);
-    let mut strangers = 0;
+    let mut signups = 0;
     for _ in 0..24 {
         // The hourly limit for three addresses at one node.
         for _ in 0..60 {
-            strangers += 1;
-            let user = enroll(&mut cluster, &format!("stranger-{strangers}"));
-            log_in(&mut cluster, user, strangers);
+            signups += 1;
+            let user = enroll(&mut cluster, &format!("stranger-{signups}"));
+            log_in(&mut cluster, user, signups);
         }
         cluster.now += HOUR;
-        tidy(&mut cluster);
+        run_maintenance(&mut cluster);
     }
-    assert!(is_there(&cluster, "stranger-1"));
+    assert!(user_exists(&cluster, "stranger-1"));
     let session_ttl_ms = query::policy(&cluster.store).expect("no fault").session_ttl_ms;
-    for _ in 0..(session_ttl_ms + WHILE) / DAY {
+    for _ in 0..(session_ttl_ms + PAST_EXPIRY) / DAY {
         cluster.now += DAY;
-        tidy(&mut cluster);
+        run_maintenance(&mut cluster);
     }
     assert_eq!(rows(&cluster), before);
     enroll(&mut cluster, "stranger-1");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn an_account_stays_that_has_anything_or_was_given_anything() {
+fn account_that_owns_or_received_anything_is_kept() {
     let mut cluster = Cluster::new();
     let policy = query::policy(&cluster.store).expect("no fault");
     cluster.must(command::SetPolicy(Policy { trash_ms: 365 * DAY, ..policy }).into());
-    let gives: [(&str, Give); 7] = [
+    let actions: [(&str, AccountAction); 7] = [
         ("mkdir", |cluster, user| {
             cluster.must(mkdir(user, "/d"));
         }),
@@ -138,48 +139,48 @@ fn an_account_stays_that_has_anything_or_was_given_anything() {
             cluster.must(command::SetAccount { user: ADA, username, disabled: None, admin: Some(true) }.into());
         }),
     ];
-    for (name, give) in gives {
+    for (name, give) in actions {
         let user = enroll(&mut cluster, name);
         give(&mut cluster, user);
     }
     enroll(&mut cluster, "nothing");
-    cluster.now += WHILE;
-    tidy(&mut cluster);
-    for (name, _) in gives {
-        assert!(is_there(&cluster, name), "{name}");
+    cluster.now += PAST_EXPIRY;
+    run_maintenance(&mut cluster);
+    for (name, _) in actions {
+        assert!(user_exists(&cluster, name), "{name}");
     }
-    assert!(!is_there(&cluster, "nothing"));
+    assert!(!user_exists(&cluster, "nothing"));
     // An account that once owned something no longer counts as unused.
     cluster.must(
         command::SetAccount { user: ADA, username: "disabled".to_owned(), disabled: Some(false), admin: None }.into(),
     );
-    cluster.now += WHILE;
-    tidy(&mut cluster);
-    assert!(is_there(&cluster, "disabled"));
+    cluster.now += PAST_EXPIRY;
+    run_maintenance(&mut cluster);
+    assert!(user_exists(&cluster, "disabled"));
 }
 
 /// A backup reads accounts and their directories at different times.
 #[test]
-fn no_account_goes_while_a_backup_is_taken() {
+fn no_account_expires_during_a_backup() {
     let mut cluster = Cluster::new();
     enroll(&mut cluster, "eve");
-    cluster.now += WHILE;
+    cluster.now += PAST_EXPIRY;
     cluster.must(command::Hold { hold_id: HoldId(1), ttl_ms: HOUR, renew: false }.into());
-    tidy(&mut cluster);
-    assert!(is_there(&cluster, "eve"));
-    cluster.now += WHILE;
-    tidy(&mut cluster);
-    assert!(!is_there(&cluster, "eve"));
+    run_maintenance(&mut cluster);
+    assert!(user_exists(&cluster, "eve"));
+    cluster.now += PAST_EXPIRY;
+    run_maintenance(&mut cluster);
+    assert!(!user_exists(&cluster, "eve"));
 }
 
 #[test]
-fn who_was_invited_or_added_stays() {
+fn invited_and_added_accounts_do_not_expire() {
     let mut cluster = Cluster::new();
     let hash = Sha256([1; 32]);
     cluster.must(command::MakeInvite { user: ADA, hash, ttl_ms: HOUR }.into());
     let (username, password_hash) = ("invited".to_owned(), "hash".to_owned());
-    cluster.must(command::Enroll { username, password_hash, by: Admission::Invite(hash) }.into());
-    cluster.now += WHILE;
-    tidy(&mut cluster);
-    assert!(is_there(&cluster, "invited"));
+    cluster.must(command::Enroll { username, password_hash, by: SignupAdmission::Invite(hash) }.into());
+    cluster.now += PAST_EXPIRY;
+    run_maintenance(&mut cluster);
+    assert!(user_exists(&cluster, "invited"));
 }

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use ringmaster_domain::{MemoryStore, Overlay, ReadStore, Store, Table};
+use ringmaster_domain::{MemoryStore, ReadStore, Store, StoreOverlay, Table};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -26,7 +26,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn flush(overlay: Overlay<'_>) -> Vec<(Table, Vec<u8>, Option<Vec<u8>>)> {
+fn flush(overlay: StoreOverlay<'_>) -> Vec<(Table, Vec<u8>, Option<Vec<u8>>)> {
     overlay.into_changes().collect()
 }
 
@@ -48,12 +48,12 @@ proptest! {
         let mut base = MemoryStore::new();
         for steps in rounds {
             let changes = {
-                let mut outer = Overlay::new(&base);
+                let mut outer = StoreOverlay::new(&base);
                 let mut pending = steps.into_iter();
                 loop {
                     let mut flushed = false;
                     let changes = {
-                        let mut inner = Overlay::new(&outer);
+                        let mut inner = StoreOverlay::new(&outer);
                         for step in pending.by_ref() {
                             match step {
                                 Step::Put(key, value) => {
@@ -102,7 +102,7 @@ fn a_scan_passes_over_many_deleted_rows() {
     for number in 0..5000_u32 {
         base.put(Table::Names, &number.to_be_bytes(), b"x").expect("no fault");
     }
-    let mut overlay = Overlay::new(&base);
+    let mut overlay = StoreOverlay::new(&base);
     for number in 0..4999_u32 {
         overlay.delete(Table::Names, &number.to_be_bytes()).expect("no fault");
     }

@@ -10,16 +10,16 @@ fn deep(name: &str, components: usize) -> String {
 }
 
 #[test]
-fn a_write_makes_all_parents_that_a_path_can_have() {
+fn write_creates_parents_up_to_the_maximum_depth() {
     let mut cluster = Cluster::new();
     let path = deep("d", 128);
     assert_eq!(cluster.write(&path).path.components().len(), 128);
     assert!(cluster.touched < 1000, "{}", cluster.touched);
     assert!(FilePath::parse(&deep("d", 129)).is_err());
-    cluster.sound();
+    cluster.assert_consistent();
     cluster.delete("/d").expect("ada may delete");
     cluster.run(Command::Reap(command::Reap { limit: 1000, ..Default::default() })).expect("reaping is never refused");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn no_move_makes_a_path_too_deep_or_too_long() {
     let refused = cluster.relocate("/low", &format!("{}/low", deep("a", 28))).expect_err("129 components");
     assert_eq!(refused.kind, RejectionKind::InvalidPath);
     cluster.relocate("/low", &format!("{}/low", deep("a", 27))).expect("128 components");
-    cluster.sound();
+    cluster.assert_consistent();
 
     let long = "n".repeat(250);
     cluster.write(&format!("/long{}", deep(&long, 8)));
@@ -39,12 +39,12 @@ fn no_move_makes_a_path_too_deep_or_too_long() {
     let refused = cluster.relocate("/long", &to(80)).expect_err("twice 8 * 251 bytes and 81");
     assert_eq!(refused.kind, RejectionKind::InvalidPath);
     cluster.relocate("/long", &to(79)).expect("4,096 bytes");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// A moved directory propagates the depth of its subtree to its new ancestors.
 #[test]
-fn depth_is_known_along_moves() {
+fn subtree_depth_is_tracked_across_moves() {
     let mut cluster = Cluster::new();
     cluster.write(&format!("/x{}", deep("d", 60)));
     cluster.mkdir("/y");
@@ -53,11 +53,11 @@ fn depth_is_known_along_moves() {
     let refused = cluster.relocate("/y", &format!("{}/y", deep("z", 67))).expect_err("68 + 61 components");
     assert_eq!(refused.kind, RejectionKind::InvalidPath);
     cluster.relocate("/y", &format!("{}/y", deep("z", 66))).expect("67 + 61 components");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn only_the_last_component_may_be_new_where_a_file_stands() {
+fn file_cannot_be_a_parent() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     let content = cluster.content();

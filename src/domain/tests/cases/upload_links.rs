@@ -1,7 +1,7 @@
 //! Upload links add files to one directory, within their limits, and do nothing else.
 
 use ringmaster_domain::rows::{LinkTerms, UploadTerms};
-use ringmaster_domain::terms::Replace;
+use ringmaster_domain::terms::ReplaceConditions;
 use ringmaster_domain::{
     AccessKey, Outcome, Permission, Proposal, RejectionKind, Schema, Sha256, UserId, command, query,
 };
@@ -38,7 +38,7 @@ fn with_link(max_files: u32, max_bytes: u64) -> Cluster {
 /// Uploads ten bytes and returns the path that they got.
 fn upload(cluster: &mut Cluster, path: &str) -> Result<String, RejectionKind> {
     let write = command::Write::new(ADA, at(path), cluster.content());
-    match cluster.by(LINK, write).map_err(|rejection| rejection.kind)? {
+    match cluster.run_with_key(LINK, write).map_err(|rejection| rejection.kind)? {
         Outcome::Stat(stat) => Ok(stat.path.to_string()),
         other => panic!("a write returns an entry: {other:?}"),
     }
@@ -68,7 +68,7 @@ fn a_name_in_use_gets_a_number_and_the_link_follows_its_directory() {
     cluster.delete("/done").expect("it is deleted");
     assert_eq!(upload(&mut cluster, "/e"), Err(RejectionKind::NotFound));
     assert_eq!(used(&cluster), (106, 1060));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -81,11 +81,11 @@ fn the_limits_hold_after_a_deletion_and_a_restore() {
         cluster.delete("/inbox/a").expect("it is deleted");
         assert_eq!(upload(&mut cluster, "/c"), Err(RejectionKind::QuotaExceeded));
         assert_eq!(used(&cluster), (2, 20));
-        cluster.sound();
+        cluster.assert_consistent();
 
         let (id, (rows, contents), mut new) = (Sha256([5; 32]), backup::rows_of(&cluster.store), backup::new_cluster());
         for row in &contents {
-            let content = backup::stored(&mut new, &row.1);
+            let content = backup::new_content_for(&mut new, &row.1);
             new.must(backup::put(id, row, content));
         }
         let restore = || backup::restore(id, rows.clone(), &cluster);
@@ -102,7 +102,7 @@ fn an_upload_link_changes_nothing_that_exists() {
     let mut cluster = with_link(10, 1000);
     cluster.write("/inbox/a");
     let mut write = command::Write::new(ADA, at("/inbox/a"), cluster.content());
-    write.replace = Some(Replace { precondition: None, lock: None });
+    write.replace = Some(ReplaceConditions { precondition: None, lock: None });
     let content = cluster.content();
     let others = [
         write.into(),

@@ -7,23 +7,27 @@ use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
 
 /// Writes a new file of 10 bytes. Returns the results of the precheck and of the commit.
 fn write_of_ten(cluster: &mut Cluster, path: &str) -> (Result<u64, RejectionKind>, Result<(), RejectionKind>) {
-    let ahead =
-        query::precheck_write(&cluster.store, ADA, &at(path), None, &[], 10).expect("no fault").map_err(|no| no.kind);
+    let precheck = query::precheck_write(&cluster.store, ADA, &at(path), None, &[], 10)
+        .expect("no fault")
+        .map_err(|rejection| rejection.kind);
     let content = cluster.content();
-    let done = cluster.run(command::Write::new(ADA, at(path), content).into());
-    (ahead, done.map(drop).map_err(|no| no.kind))
+    let commit = cluster.run(command::Write::new(ADA, at(path), content).into());
+    (precheck, commit.map(drop).map_err(|rejection| rejection.kind))
 }
 
 fn update_of_ten(cluster: &mut Cluster, path: &str) -> (Result<u64, RejectionKind>, Result<(), RejectionKind>) {
-    let ahead = query::precheck_update(&cluster.store, ADA, &file(path), None, None, &[], 10);
+    let precheck = query::precheck_update(&cluster.store, ADA, &file(path), None, None, &[], 10);
     let content = cluster.content();
-    let done =
+    let commit =
         cluster.run(command::Update { user: ADA, file: file(path), content, precondition: None, lock: None }.into());
-    (ahead.expect("no fault").map_err(|no| no.kind), done.map(drop).map_err(|no| no.kind))
+    (
+        precheck.expect("no fault").map_err(|rejection| rejection.kind),
+        commit.map(drop).map_err(|rejection| rejection.kind),
+    )
 }
 
 #[test]
-fn what_is_looked_at_before_is_what_is_committed() {
+fn precheck_agrees_with_the_commit() {
     let over = Err(RejectionKind::QuotaExceeded);
     for keep in [0, 5] {
         let mut cluster = Cluster::new();
@@ -34,9 +38,9 @@ fn what_is_looked_at_before_is_what_is_committed() {
         assert_eq!(write_of_ten(&mut cluster, "/b"), (Ok(19), Ok(())));
         assert_eq!(write_of_ten(&mut cluster, "/c"), (over.map(|()| 0), over), "one byte too many");
         // If no version is kept, the replaced content frees quota for the new content.
-        let (ahead, done) = update_of_ten(&mut cluster, "/a");
+        let (precheck, commit) = update_of_ten(&mut cluster, "/a");
         let expected = if keep == 0 { (Ok(19), Ok(())) } else { (over.map(|()| 0), over) };
-        assert_eq!((ahead, done), expected, "{keep} versions kept");
+        assert_eq!((precheck, commit), expected, "{keep} versions kept");
         cluster.must(bound(30).into());
         assert_eq!(write_of_ten(&mut cluster, "/c"), (Ok(10), Ok(())));
         cluster.must(bound(0).into());
@@ -44,16 +48,16 @@ fn what_is_looked_at_before_is_what_is_committed() {
         assert_eq!(update_of_ten(&mut cluster, "/a"), (Ok(u64::MAX), Ok(())));
         // A quota below the current usage rejects every write, even if it adds no bytes.
         cluster.must(bound(1).into());
-        let ahead = query::precheck_write(&cluster.store, ADA, &at("/e"), None, &[], 0).expect("no fault");
-        assert_eq!(ahead.map_err(|no| no.kind), over.map(|()| 0), "one file too many");
-        let ahead = query::precheck_update(&cluster.store, ADA, &file("/a"), None, None, &[], 0).expect("no fault");
-        assert_eq!(ahead, Ok(0), "an empty version is no byte more");
-        cluster.sound();
+        let precheck = query::precheck_write(&cluster.store, ADA, &at("/e"), None, &[], 0).expect("no fault");
+        assert_eq!(precheck.map_err(|rejection| rejection.kind), over.map(|()| 0), "one file too many");
+        let precheck = query::precheck_update(&cluster.store, ADA, &file("/a"), None, None, &[], 0).expect("no fault");
+        assert_eq!(precheck, Ok(0), "an empty version is no byte more");
+        cluster.assert_consistent();
     }
 }
 
 #[test]
-fn in_another_tree_it_is_its_owner_who_has_the_room() {
+fn writes_in_another_tree_use_the_owners_quota() {
     let mut cluster = Cluster::new();
     cluster.write("/a");
     cluster.must(command::SetQuota { user: ADA, max_bytes: Some(12), max_files: None }.into());
@@ -67,7 +71,7 @@ fn in_another_tree_it_is_its_owner_who_has_the_room() {
     let id = FileRef::Id(FileId(4));
     let ask = |bytes| query::precheck_update(&cluster.store, BOB, &id, None, None, &[], bytes).expect("no fault");
     assert_eq!(ask(12), Ok(12), "no version is kept here");
-    assert_eq!(ask(13).map_err(|no| no.kind), Err(RejectionKind::QuotaExceeded));
+    assert_eq!(ask(13).map_err(|rejection| rejection.kind), Err(RejectionKind::QuotaExceeded));
     assert_eq!(
         query::precheck_write(&cluster.store, BOB, &at("/mine"), None, &[], 99).expect("no fault"),
         Ok(u64::MAX)
@@ -106,5 +110,5 @@ fn accounts_are_listed_page_by_page() {
     let other = query::trash(&cluster.store, ADA, None, 1).expect("no fault").expect("a page");
     assert_eq!(other.next, None);
     let wrong = query::users(&cluster.store, Some("nonsense"), 1).expect("no fault");
-    assert_eq!(wrong.map_err(|no| no.kind), Err(RejectionKind::InvalidRequest));
+    assert_eq!(wrong.map_err(|rejection| rejection.kind), Err(RejectionKind::InvalidRequest));
 }

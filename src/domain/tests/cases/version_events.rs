@@ -1,6 +1,6 @@
 //! The events that only bucket notifications consume.
 
-use ringmaster_domain::query::{self, Changes};
+use ringmaster_domain::query::{self, FeedReadResult};
 use ringmaster_domain::rows::{EventKind, NotificationRule};
 use ringmaster_domain::{Schema, command};
 
@@ -13,7 +13,7 @@ fn changes_of_history_are_recorded_from_the_third_schema_and_hidden_from_watcher
     for is_upgraded in [false, true] {
         let mut cluster = with_bucket(ADA, vec![ENABLED]);
         if is_upgraded {
-            cluster.step(command::RaiseSchema { to: command::Raised(Schema::THIRD) });
+            cluster.step(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) });
         }
         let [id, target, arn, prefix, suffix] = ["id", "hook", "arn", "", ""].map(str::to_owned);
         let rules = vec![NotificationRule { id, target, arn, events: Vec::new(), prefix, suffix }];
@@ -26,7 +26,7 @@ fn changes_of_history_are_recorded_from_the_third_schema_and_hidden_from_watcher
             cluster.time(),
             99,
         ) {
-            Ok(Ok(Changes::Page(page))) => page,
+            Ok(Ok(FeedReadResult::Page(page))) => page,
             other => panic!("{other:?}"),
         };
         let start = page(&cluster, None).position;

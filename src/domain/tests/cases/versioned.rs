@@ -1,9 +1,9 @@
 //! Shared helpers for the tests of versioned buckets.
 
-use ringmaster_domain::attributes::Attributes;
-use ringmaster_domain::query::{ObjectVersion, Wanted};
+use ringmaster_domain::attributes::VersionAttributes;
+use ringmaster_domain::query::{ObjectListQuery, ObjectVersion};
 use ringmaster_domain::rows::{BucketChange, VersionId, Versioning};
-use ringmaster_domain::terms::{NewContent, PathRef, Policy, Replace};
+use ringmaster_domain::terms::{NewContent, PathRef, Policy, ReplaceConditions};
 use ringmaster_domain::{
     AccessKey, Command, CommandResult, Outcome, Permission, ReadStore, RejectionKind, Sha256, Table, UserId, command,
     query,
@@ -53,13 +53,13 @@ impl Cluster {
     }
 
     /// A write that replaces the file at its path. Tests tell versions apart by their sizes.
-    pub(crate) fn object(&mut self, path: &str, size: u64, attributes: Attributes) -> command::Write {
+    pub(crate) fn object(&mut self, path: &str, size: u64, attributes: VersionAttributes) -> command::Write {
         let content = NewContent { size, attributes: attributes.kept(), ..self.content() };
-        command::Write { replace: Some(Replace::default()), ..command::Write::new(ADA, at(path), content) }
+        command::Write { replace: Some(ReplaceConditions::default()), ..command::Write::new(ADA, at(path), content) }
     }
 
     pub(crate) fn put_object(&mut self, path: &str, size: u64) -> VersionId {
-        let write = self.object(path, size, Attributes::default());
+        let write = self.object(path, size, VersionAttributes::default());
         self.step(write);
         self.version_of(path, None).expect("it was written").id
     }
@@ -75,7 +75,7 @@ impl Cluster {
     /// Runs a command that must succeed, and checks the invariants.
     pub(crate) fn step(&mut self, command: impl Into<Command>) -> Outcome {
         let outcome = self.must(command.into());
-        self.sound();
+        self.assert_consistent();
         outcome
     }
 
@@ -114,7 +114,8 @@ impl Cluster {
 
     /// The key, id and size of every version in a bucket of ada's, in S3's order. A delete marker has no size.
     pub(crate) fn all_versions(&self, bucket: &str) -> Vec<(String, VersionId, Option<u64>)> {
-        let (mut found, mut wanted, mut after) = (Vec::new(), Wanted { limit: 7, ..Wanted::default() }, None);
+        let (mut found, mut wanted, mut after) =
+            (Vec::new(), ObjectListQuery { limit: 7, ..ObjectListQuery::default() }, None);
         loop {
             let page = query::object_versions(&self.store, ADA, &at(bucket), &wanted, after);
             let page = page.expect("no fault").expect("the bucket exists");
@@ -163,7 +164,7 @@ impl Cluster {
         let digest = Sha256([5; 32]);
         let (rows, contents) = backup::rows_of(&self.store);
         for row in &contents {
-            let content = backup::stored(&mut new, &row.1);
+            let content = backup::new_content_for(&mut new, &row.1);
             new.must(backup::put(digest, row, content));
         }
         for rows in rows.chunks(100) {

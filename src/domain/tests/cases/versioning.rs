@@ -1,6 +1,6 @@
 //! Versioned buckets: the cases that `versioning_model` does not cover.
 
-use ringmaster_domain::attributes::{Attributes, NamedText, Tags};
+use ringmaster_domain::attributes::{NamedText, Tags, VersionAttributes};
 use ringmaster_domain::rows::{Acl, BucketChange, Lifecycle, LifecycleRule, VersionId};
 use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::terms::{FileRef, LockProof, NewLock, Precondition};
@@ -49,12 +49,12 @@ fn a_delete_marker_ends_shares_locks_and_bound_keys() {
     assert_eq!(cluster.version_of("/b/d/k", None).expect("it is revived").stat.file_id, id);
     assert_eq!(cluster.sizes_of("d/k"), [Some(2), None, Some(1)]);
     for key in [on_file, on_directory] {
-        let write = cluster.object("/b/d/k", 3, Attributes::default());
+        let write = cluster.object("/b/d/k", 3, VersionAttributes::default());
         assert_eq!(cluster.refused_by(key, write), RejectionKind::NotFound);
     }
     let renewed = cluster.bucket_key(3, Some("/b/d"), false);
-    let write = cluster.object("/b/d/k", 3, Attributes::default());
-    cluster.by(renewed, write).expect("a new key works");
+    let write = cluster.object("/b/d/k", 3, VersionAttributes::default());
+    cluster.run_with_key(renewed, write).expect("a new key works");
 }
 
 #[test]
@@ -71,8 +71,8 @@ fn only_the_owner_with_manage_destroys_history() {
     let by_bob = command::Delete { user: BOB, file: FileRef::Path(of("ada", "/b/k")), ..delete("/b/k", true) };
     assert_eq!(cluster.refusal_of(by_bob), RejectionKind::Forbidden);
 
-    cluster.by(plain, delete_object("/b/k", None)).expect("any write key adds a marker");
-    cluster.by(manage, delete_object("/b/k", Some(id))).expect("the key has the right");
+    cluster.run_with_key(plain, delete_object("/b/k", None)).expect("any write key adds a marker");
+    cluster.run_with_key(manage, delete_object("/b/k", Some(id))).expect("the key has the right");
     assert_eq!(cluster.sizes_of("k"), [None]);
 
     let mut empty = versioned();
@@ -89,7 +89,8 @@ fn without_versioning_an_acl_ends_with_an_overwrite_or_a_move_to_another_bucket(
         content.expect("it exists").attributes.is_some_and(|attributes| attributes.acl_in(bucket_id).is_some())
     };
     for path in ["/b/d/k", "/b/replaced"] {
-        let write = cluster.object(path, 1, Attributes { acl: Some(Acl::private(BOB)), ..Attributes::default() });
+        let write =
+            cluster.object(path, 1, VersionAttributes { acl: Some(Acl::private(BOB)), ..VersionAttributes::default() });
         cluster.step(write);
     }
     cluster.relocate("/b/d", "/b/e").expect("the name is free");
@@ -112,11 +113,11 @@ fn exposing_old_versions_to_a_lifecycle_rule_needs_manage() {
     cluster.configure(BucketChange::Lifecycle { to }).expect("the rule is valid");
     let (plain, manage) = (cluster.bucket_key(1, None, false), cluster.bucket_key(2, None, true));
     let tag = |id| set("/b/d/k", Some(id), VersionChange::Tags(Tags(Vec::new())));
-    cluster.by(plain, tag(current)).expect("any write key tags the current version");
+    cluster.run_with_key(plain, tag(current)).expect("any write key tags the current version");
     assert_eq!(cluster.refused_by(plain, tag(old)), RejectionKind::Forbidden);
     let rename = command::Move::new(ADA, file("/b/d"), at("/b/tmp/d"));
     assert_eq!(cluster.refused_by(plain, rename.clone()), RejectionKind::Forbidden);
-    cluster.by(manage, rename).expect("the key has the right");
+    cluster.run_with_key(manage, rename).expect("the key has the right");
 }
 
 #[test]
@@ -159,7 +160,8 @@ fn a_version_id_of_another_key_changes_nothing() {
 #[test]
 fn settings_belong_to_one_version_and_a_copy_inherits_no_acl() {
     let mut cluster = versioned();
-    let write = cluster.object("/b/k", 1, Attributes { acl: Some(Acl::private(BOB)), ..Attributes::default() });
+    let write =
+        cluster.object("/b/k", 1, VersionAttributes { acl: Some(Acl::private(BOB)), ..VersionAttributes::default() });
     cluster.step(write);
     let old = cluster.version_of("/b/k", None).expect("it exists").id;
     let marker = cluster.put_marker("/b/k");
@@ -176,7 +178,7 @@ fn settings_belong_to_one_version_and_a_copy_inherits_no_acl() {
     assert_eq!(cluster.refusal_of(copy(Some(marker))), RejectionKind::InvalidRequest);
     cluster.step(copy(Some(old)));
     let copied = cluster.version_of("/b/c", None).and_then(|found| found.stat.content?.attributes);
-    assert_eq!(copied, Attributes { tags, versioned: true, ..Attributes::default() }.kept());
+    assert_eq!(copied, VersionAttributes { tags, versioned: true, ..VersionAttributes::default() }.kept());
 }
 
 #[test]
@@ -196,7 +198,7 @@ fn a_recursive_delete_marks_a_large_tree_in_bounded_steps() {
         assert_eq!(cluster.all_versions("/b").iter().filter(|version| version.2.is_none()).count(), 300);
         assert_eq!(cluster.number_of_rows(Table::Trash), 0);
         cluster.mkdir("/b/d");
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -262,7 +264,7 @@ fn directories_move_only_within_their_bucket_and_to_free_names() {
     }
     cluster.relocate("/b/d", "/b/old/d").expect("the name is free");
     assert_eq!(cluster.sizes_of("old/d/gone"), [None, Some(1)]);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -275,26 +277,26 @@ fn a_file_that_crosses_the_boundary_leaves_its_history_behind() {
     cluster.relocate("/plain/k", "/b/k").expect("files may move");
     assert_eq!(cluster.sizes_of("k"), [Some(2), None, Some(2), Some(1)]);
     assert!(!cluster.is_live("/plain/k"));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
 fn an_heir_receives_deleted_names_and_their_history() {
     let mut cluster = with_bucket(BOB, vec![ENABLED]);
     for path in ["/b/a", "/b/a/x", "/b/a.txt", "/b/z/y/x"] {
-        let write = cluster.object(path, 1, Attributes::default());
+        let write = cluster.object(path, 1, VersionAttributes::default());
         cluster.step(command::Write { user: BOB, ..write });
         cluster.step(command::DeleteObject { user: BOB, ..delete_object(path, None) });
     }
     cluster.step(command::RemoveAccount { user: ADA, username: "bob".to_owned(), heir: Some("ada".to_owned()) });
-    let early = cluster.object("/bob/b/a/x", 2, Attributes::default());
+    let early = cluster.object("/bob/b/a/x", 2, VersionAttributes::default());
     assert_eq!(cluster.refusal_of(early), RejectionKind::Locked, "the walk would miss a revived name");
     cluster.repeat_until_done(command::HandOver { limit: 10 });
     let (plain, manage) = (cluster.bucket_key(1, None, false), cluster.bucket_key(2, None, true));
     assert_eq!(cluster.refused_by(plain, delete("/bob", false)), RejectionKind::Forbidden, "it contains a history");
-    cluster.clone().by(manage, delete("/bob", false)).expect("the key has the right");
+    cluster.clone().run_with_key(manage, delete("/bob", false)).expect("the key has the right");
     cluster.write("/plain/k");
-    cluster.by(plain, delete("/plain", false)).expect("other directories need no special right");
+    cluster.run_with_key(plain, delete("/plain", false)).expect("other directories need no special right");
     cluster.relocate("/bob/b", "/b").expect("it becomes a bucket again");
     cluster.put_object("/b/a/x", 2);
     assert_eq!(cluster.sizes_of("a/x"), [Some(2), None, Some(1)]);

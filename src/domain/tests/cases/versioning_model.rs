@@ -1,16 +1,17 @@
-//! Random steps against a model of an S3 versioned bucket: a list of versions for each key. `check` runs after each step.
+//! Random steps against a model of an S3 versioned bucket: a list of versions for each key. `check` runs after each
+//! step.
 
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use ringmaster_domain::attributes::{Attributes, NamedText, RetainUntil, Tags};
+use ringmaster_domain::attributes::{NamedText, RetainUntil, Tags, VersionAttributes};
 use ringmaster_domain::iam::CannedAcl;
-use ringmaster_domain::query::{LifecycleTime, Wanted};
+use ringmaster_domain::query::{LifecycleTime, ObjectListQuery};
 use ringmaster_domain::rows::{
     BucketChange, Lifecycle, LifecycleDay, LifecycleRule, ObjectLockMode, ObjectLockSettings, VersionId,
 };
-use ringmaster_domain::terms::Replace;
+use ringmaster_domain::terms::ReplaceConditions;
 use ringmaster_domain::terms::VersionChange;
 use ringmaster_domain::{Command, Outcome, Table, WallTime, command, query};
 
@@ -95,7 +96,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 #[derive(Clone, Debug)]
-struct Modelled {
+struct ModelVersion {
     /// `None` until the id of a new version has been read from the cluster.
     id: Option<VersionId>,
     /// `None` for a delete marker.
@@ -106,16 +107,16 @@ struct Modelled {
     is_public: bool,
 }
 
-impl Modelled {
+impl ModelVersion {
     fn is_retained(&self, now: u64, bypass_governance: bool) -> bool {
         self.retain.is_some_and(|(mode, date)| date > now && !(bypass_governance && mode == ObjectLockMode::Governance))
     }
 }
 
-struct Run {
+struct ModelRun {
     cluster: Cluster,
     /// The newest version first.
-    keys: BTreeMap<&'static str, Vec<Modelled>>,
+    keys: BTreeMap<&'static str, Vec<ModelVersion>>,
     has_object_lock: bool,
     is_suspended: bool,
     used_ids: Vec<VersionId>,
@@ -130,7 +131,7 @@ fn is_below(key: &str, directory: &str) -> bool {
     key.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/'))
 }
 
-impl Run {
+impl ModelRun {
     /// The key `h` is written before versioning is enabled.
     fn new(has_object_lock: bool) -> Self {
         let (cluster, keys, used_ids) = (with_bucket(ADA, Vec::new()), BTreeMap::new(), Vec::new());
@@ -143,12 +144,12 @@ impl Run {
         Self { has_object_lock, ..run }
     }
 
-    fn nth(&self, key: &str, nth: usize) -> Option<Modelled> {
+    fn nth(&self, key: &str, nth: usize) -> Option<ModelVersion> {
         self.keys.get(key)?.get(nth).cloned()
     }
 
     fn live_keys(&self) -> Vec<&'static str> {
-        let is_live = |versions: &[Modelled]| versions.first().is_some_and(|latest| latest.size.is_some());
+        let is_live = |versions: &[ModelVersion]| versions.first().is_some_and(|latest| latest.size.is_some());
         self.keys.iter().filter(|(_, versions)| is_live(versions)).map(|(key, _)| *key).collect()
     }
 
@@ -160,7 +161,7 @@ impl Run {
     fn push(&mut self, key: &'static str, size: Option<u64>, retain: Option<(ObjectLockMode, u64)>, is_tagged: bool) {
         let (versions, id) = (self.keys.entry(key).or_default(), self.is_suspended.then_some(VersionId::Null));
         versions.retain(|version| id.is_none() || version.id != id);
-        versions.insert(0, Modelled { id, size, retain, is_held: false, is_tagged, is_public: false });
+        versions.insert(0, ModelVersion { id, size, retain, is_held: false, is_tagged, is_public: false });
     }
 
     /// Runs a command that must succeed exactly if the model allows it.
@@ -172,14 +173,17 @@ impl Run {
     }
 
     fn take(&mut self, step: &Step) {
-        let replace = Some(Replace::default());
+        let replace = Some(ReplaceConditions::default());
         match *step {
             Step::Put { key, lock } => {
                 self.writes += 1;
                 let retain = lock.filter(|_| self.has_object_lock).map(|mode| (mode, self.cluster.now + 50 * DAY));
                 let retain_until = retain.map(|(mode, date)| RetainUntil::new(mode, WallTime(date)));
-                let write =
-                    self.cluster.object(&path(key), self.writes, Attributes { retain_until, ..Attributes::default() });
+                let write = self.cluster.object(
+                    &path(key),
+                    self.writes,
+                    VersionAttributes { retain_until, ..VersionAttributes::default() },
+                );
                 if self.expect(self.is_free(key), write) {
                     self.push(key, Some(self.writes), retain, false);
                 }
@@ -196,14 +200,14 @@ impl Run {
                 keys.into_iter().for_each(|key| self.push(key, None, None, false));
             }
             Step::Copy { from, nth, to } => {
-                let Some(Modelled { id, size, is_tagged, .. }) = self.nth(from, nth) else { return };
+                let Some(ModelVersion { id, size, is_tagged, .. }) = self.nth(from, nth) else { return };
                 let copy = command::CopyFile::new(ADA, file(&path(from)), at(&path(to)));
                 if self.expect(size.is_some() && self.is_free(to), command::CopyFile { version: id, replace, ..copy }) {
                     self.push(to, size, None, is_tagged);
                 }
             }
             Step::Move { from, to } => {
-                let Some(Modelled { size: Some(size), is_tagged, .. }) = self.nth(from, 0) else { return };
+                let Some(ModelVersion { size: Some(size), is_tagged, .. }) = self.nth(from, 0) else { return };
                 let moved = command::Move { replace, ..command::Move::new(ADA, file(&path(from)), at(&path(to))) };
                 if self.expect(from != to && self.is_free(to), moved) {
                     self.push(to, Some(size), None, is_tagged);
@@ -256,12 +260,12 @@ impl Run {
         nth: usize,
         is_allowed: bool,
         change: VersionChange,
-        note: impl FnOnce(&mut Modelled),
+        update: impl FnOnce(&mut ModelVersion),
     ) {
-        let Some(Modelled { id, size, .. }) = self.nth(key, nth) else { return };
+        let Some(ModelVersion { id, size, .. }) = self.nth(key, nth) else { return };
         let set = command::SetVersion { user: ADA, at: at(&path(key)), folder: false, version: id, change };
         if self.expect(is_allowed && size.is_some(), set) {
-            note(&mut self.keys.entry(key).or_default()[nth]);
+            update(&mut self.keys.entry(key).or_default()[nth]);
         }
     }
 
@@ -315,7 +319,7 @@ impl Run {
     }
 
     fn compare(&mut self) {
-        self.cluster.sound();
+        self.cluster.assert_consistent();
         let mut expected = Vec::new();
         for (key, versions) in &mut self.keys {
             for version in versions {
@@ -331,7 +335,7 @@ impl Run {
         assert_eq!(self.cluster.all_versions("/b"), expected);
         self.compare_attributes(&self.cluster);
 
-        let wanted = Wanted { limit: 100, ..Wanted::default() };
+        let wanted = ObjectListQuery { limit: 100, ..ObjectListQuery::default() };
         let page = query::objects(&self.cluster.store, ADA, &at("/b"), &wanted).expect("no fault").expect("it exists");
         assert_eq!(page.objects.into_iter().map(|object| object.key).collect::<Vec<_>>(), self.live_keys());
         let bytes: u64 = expected.iter().filter_map(|version| version.2).sum();
@@ -362,7 +366,7 @@ proptest! {
         has_object_lock in any::<bool>(),
         steps in proptest::collection::vec(step(), 1..80),
     ) {
-        let mut run = Run::new(has_object_lock);
+        let mut run = ModelRun::new(has_object_lock);
         for step in &steps {
             run.take(step);
         }

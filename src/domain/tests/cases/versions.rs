@@ -19,10 +19,10 @@ fn cluster(policy: Policy) -> Cluster {
 }
 
 fn stat(cluster: &Cluster, user: UserId, file: &FileRef) -> Result<Stat, RejectionKind> {
-    query::stat(&cluster.store, user, file).expect("no fault").map_err(|no| no.kind)
+    query::stat(&cluster.store, user, file).expect("no fault").map_err(|rejection| rejection.kind)
 }
 
-fn kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
+fn rejection_kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
     cluster.run(command.into()).expect_err("it is refused").kind
 }
 
@@ -33,7 +33,7 @@ fn update(cluster: &mut Cluster, path: &str) {
 }
 
 /// The versions that are kept, the newest first.
-fn kept(cluster: &Cluster, path: &str) -> Vec<u64> {
+fn version_numbers(cluster: &Cluster, path: &str) -> Vec<u64> {
     let (mut versions, mut cursor) = (Vec::new(), None);
     loop {
         let page = query::versions(&cluster.store, ADA, &file(path), cursor.as_deref(), 2);
@@ -66,7 +66,7 @@ fn delete(path: &str, permanently: bool) -> command::Delete {
     }
 }
 
-fn back(version: u64) -> command::RestoreVersion {
+fn restore_version(version: u64) -> command::RestoreVersion {
     command::RestoreVersion { user: ADA, file: file("/a"), version: Version(version), precondition: None, lock: None }
 }
 
@@ -91,7 +91,7 @@ fn usage(cluster: &Cluster, user: UserId) -> (u64, u64) {
     (usage.bytes, usage.files)
 }
 
-fn end_all(cluster: &mut Cluster) {
+fn run_maintenance(cluster: &mut Cluster) {
     while let Outcome::Progress { more: true, .. } = cluster.must(command::Expire { limit: 500 }.into()) {
         assert!(cluster.touched <= 2100, "{}", cluster.touched);
     }
@@ -99,64 +99,68 @@ fn end_all(cluster: &mut Cluster) {
         cluster.must(command::Reap { limit: 250, ..Default::default() }.into());
         assert!(cluster.touched <= 1100, "{}", cluster.touched);
     }
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn as_many_versions_are_kept_as_the_policy_says_and_as_long() {
+fn policy_limits_the_number_and_age_of_versions() {
     let mut cluster = cluster(Policy { versions_keep: 3, versions_ms: DAY, ..Policy::default() });
     cluster.write("/a");
     for _ in 0..4 {
         cluster.now += 1000;
         update(&mut cluster, "/a");
-        cluster.sound();
+        cluster.assert_consistent();
     }
-    assert_eq!(kept(&cluster, "/a"), [5, 4, 3, 2]);
+    assert_eq!(version_numbers(&cluster, "/a"), [5, 4, 3, 2]);
     assert_eq!(rows(&cluster, Table::Garbage), 2, "the first version's copies");
     assert_eq!(usage(&cluster, ADA), (40, 1));
     // A pruned version, a nonexistent version, and the current version.
-    assert_eq!(kind(&mut cluster, back(1)), RejectionKind::NotFound);
-    assert_eq!(kind(&mut cluster, back(9)), RejectionKind::NotFound);
-    assert_eq!(kind(&mut cluster, back(5)), RejectionKind::InvalidRequest);
+    assert_eq!(rejection_kind(&mut cluster, restore_version(1)), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, restore_version(9)), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, restore_version(5)), RejectionKind::InvalidRequest);
     // Two versions expire.
     cluster.now = 3000 + DAY;
-    end_all(&mut cluster);
-    assert_eq!(kept(&cluster, "/a"), [5, 4]);
+    run_maintenance(&mut cluster);
+    assert_eq!(version_numbers(&cluster, "/a"), [5, 4]);
     cluster.must(command::SetPolicy(Policy { versions_keep: 0, ..Policy::default() }).into());
     update(&mut cluster, "/a");
-    assert_eq!((kept(&cluster, "/a"), usage(&cluster, ADA)), (vec![6], (10, 1)));
-    cluster.sound();
+    assert_eq!((version_numbers(&cluster, "/a"), usage(&cluster, ADA)), (vec![6], (10, 1)));
+    cluster.assert_consistent();
 }
 
 #[test]
-fn an_old_version_comes_back_as_a_new_one() {
+fn restoring_a_version_creates_a_new_version() {
     let mut cluster = cluster(Policy { versions_keep: 2, ..Policy::default() });
     let first = cluster.write("/a").content.expect("a file");
     update(&mut cluster, "/a");
     cluster.share("/a", "bob");
-    let asked = query::versions(&cluster.store, BOB, &FileRef::Id(FileId(4)), None, 10).expect("no fault");
-    assert_eq!(asked.map_err(|no| no.kind), Err(RejectionKind::Forbidden), "who may only read sees what is there");
+    let result = query::versions(&cluster.store, BOB, &FileRef::Id(FileId(4)), None, 10).expect("no fault");
+    assert_eq!(
+        result.map_err(|rejection| rejection.kind),
+        Err(RejectionKind::Forbidden),
+        "who may only read sees what is there"
+    );
     let garbage = rows(&cluster, Table::Garbage);
-    let Outcome::Stat(stat) = cluster.must(back(1).into()) else { panic!("a version") };
+    let Outcome::Stat(stat) = cluster.must(restore_version(1).into()) else { panic!("a version") };
     let content = stat.content.expect("a file");
     assert_eq!((content.version, content.content_id), (Version(3), first.content_id));
     assert_eq!(rows(&cluster, Table::Garbage), garbage, "no byte is moved");
-    cluster.sound();
+    cluster.assert_consistent();
     // The content has two references, and survives the removal of the older one.
     update(&mut cluster, "/a");
     update(&mut cluster, "/a");
-    assert_eq!(kept(&cluster, "/a"), [5, 4, 3]);
-    cluster.sound();
+    assert_eq!(version_numbers(&cluster, "/a"), [5, 4, 3]);
+    cluster.assert_consistent();
     let read =
         query::stat_version(&cluster.store, ADA, &file("/a"), Version(3)).expect("no fault").expect("it is kept");
     assert_eq!(read.content.expect("a file").content_id, first.content_id);
     // Only the lock's holder may restore a version of a locked file.
     let lock = command::Lock { user: ADA, file: file("/a"), lock: NewLock::plain(60_000, Sha256([4; 32])) };
     cluster.must(lock.into());
-    assert_eq!(kind(&mut cluster, back(3)), RejectionKind::Locked);
+    assert_eq!(rejection_kind(&mut cluster, restore_version(3)), RejectionKind::Locked);
     let proof = ringmaster_domain::terms::LockProof { fence: Fence(1), mac_hash: Sha256([4; 32]) };
-    cluster.must(command::RestoreVersion { lock: Some(proof), ..back(3) }.into());
-    cluster.sound();
+    cluster.must(command::RestoreVersion { lock: Some(proof), ..restore_version(3) }.into());
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -168,34 +172,34 @@ fn a_copy_is_one_row_and_outlives_the_original() {
     assert_eq!(stat.content.expect("a file").content_id, first.content_id);
     assert_eq!((rows(&cluster, Table::Placements), rows(&cluster, Table::Contents)), (placements, 1));
     assert_eq!(usage(&cluster, ADA), (20, 2));
-    cluster.sound();
-    assert_eq!(kind(&mut cluster, copy("/a", "/x/b")), RejectionKind::AlreadyExists);
-    assert_eq!(kind(&mut cluster, copy("/x", "/y")), RejectionKind::InvalidRequest);
-    assert_eq!(kind(&mut cluster, copy("/no", "/y")), RejectionKind::NotFound);
+    cluster.assert_consistent();
+    assert_eq!(rejection_kind(&mut cluster, copy("/a", "/x/b")), RejectionKind::AlreadyExists);
+    assert_eq!(rejection_kind(&mut cluster, copy("/x", "/y")), RejectionKind::InvalidRequest);
+    assert_eq!(rejection_kind(&mut cluster, copy("/no", "/y")), RejectionKind::NotFound);
     let theirs = command::CopyFile::new(BOB, FileRef::Id(FileId(4)), at("/mine"));
-    assert_eq!(kind(&mut cluster, theirs.clone()), RejectionKind::NotFound, "bob may not read it");
+    assert_eq!(rejection_kind(&mut cluster, theirs.clone()), RejectionKind::NotFound, "bob may not read it");
     cluster.share("/a", "bob");
     cluster.must(theirs.into());
     assert_eq!(usage(&cluster, BOB), (10, 1));
-    cluster.sound();
+    cluster.assert_consistent();
 
     cluster.must(delete("/a", true).into());
-    cluster.sound();
+    cluster.assert_consistent();
     assert_eq!(rows(&cluster, Table::Garbage), 0);
-    stat_is_there(&cluster, "/x/b");
+    assert_exists(&cluster, "/x/b");
     cluster.must(delete("/x/b", true).into());
     cluster.must(command::Delete { user: BOB, file: file("/mine"), ..delete("/mine", true) }.into());
     assert_eq!((rows(&cluster, Table::Garbage), rows(&cluster, Table::Contents)), (2, 0));
     assert_eq!((usage(&cluster, ADA), usage(&cluster, BOB)), ((0, 0), (0, 0)));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
-fn stat_is_there(cluster: &Cluster, path: &str) {
-    stat(cluster, ADA, &file(path)).unwrap_or_else(|no| panic!("{path}: {no:?}"));
+fn assert_exists(cluster: &Cluster, path: &str) {
+    stat(cluster, ADA, &file(path)).unwrap_or_else(|rejection| panic!("{path}: {rejection:?}"));
 }
 
 #[test]
-fn what_was_deleted_comes_back_with_all_that_is_below_it_and_all_grants() {
+fn trash_restore_includes_the_subtree_and_grants() {
     let mut cluster = cluster(Policy::default());
     let inner = cluster.write("/d/e/a").file_id;
     cluster.write("/d/b");
@@ -209,22 +213,22 @@ fn what_was_deleted_comes_back_with_all_that_is_below_it_and_all_grants() {
     }
     assert!(query::all(&cluster.store, ADA, None, None, 10).expect("no fault").expect("ada").stats.is_empty());
     assert_eq!((trash(&cluster, ADA), trash(&cluster, BOB)), (vec![(directory, "/d".to_owned())], vec![]));
-    cluster.sound();
+    cluster.assert_consistent();
 
     // Rejected: a restore by a share's recipient, of a descendant, or onto an existing path.
-    assert_eq!(kind(&mut cluster, from_trash(BOB, directory, None)), RejectionKind::NotFound);
-    assert_eq!(kind(&mut cluster, from_trash(ADA, inner, None)), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, from_trash(BOB, directory, None)), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, from_trash(ADA, inner, None)), RejectionKind::NotFound);
     cluster.write("/d");
-    assert_eq!(kind(&mut cluster, from_trash(ADA, directory, None)), RejectionKind::AlreadyExists);
+    assert_eq!(rejection_kind(&mut cluster, from_trash(ADA, directory, None)), RejectionKind::AlreadyExists);
     cluster.must(from_trash(ADA, directory, Some("/new/place")).into());
     assert!(trash(&cluster, ADA).is_empty());
     let there = stat(&cluster, BOB, &FileRef::Id(inner)).expect("the grant came back");
     assert_eq!(there.path.to_string(), "/new/place/e/a");
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
-fn the_trash_ends_and_can_be_emptied_and_then_nothing_is_left() {
+fn expired_or_emptied_trash_leaves_no_rows() {
     let mut cluster = cluster(Policy { trash_ms: DAY, ..Policy::default() });
     for number in 0..5 {
         let path = format!("/{number}");
@@ -238,14 +242,14 @@ fn the_trash_ends_and_can_be_emptied_and_then_nothing_is_left() {
     let listed = trash(&cluster, ADA);
     assert_eq!(listed.len(), 5, "of an empty directory there is nothing to be had back");
     cluster.must(command::EmptyTrash { user: ADA, file_id: Some(listed[0].0) }.into());
-    assert_eq!(kind(&mut cluster, from_trash(ADA, listed[0].0, None)), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, from_trash(ADA, listed[0].0, None)), RejectionKind::NotFound);
     let not = command::EmptyTrash { user: BOB, file_id: Some(listed[1].0) };
-    assert_eq!(kind(&mut cluster, not), RejectionKind::NotFound);
+    assert_eq!(rejection_kind(&mut cluster, not), RejectionKind::NotFound);
     cluster.now = DAY + 1000;
-    end_all(&mut cluster);
+    run_maintenance(&mut cluster);
     assert_eq!(trash(&cluster, ADA), listed[2..], "those whose time has come are gone");
     cluster.must(command::EmptyTrash { user: ADA, file_id: None }.into());
-    end_all(&mut cluster);
+    run_maintenance(&mut cluster);
     for table in [Table::Contents, Table::Placements, Table::Versions, Table::Trash, Table::Usage, Table::Dead] {
         assert_eq!(rows(&cluster, table), 0, "{table:?}");
     }
@@ -253,22 +257,22 @@ fn the_trash_ends_and_can_be_emptied_and_then_nothing_is_left() {
 }
 
 #[test]
-fn a_quota_lets_nothing_in_and_everything_out() {
+fn quota_blocks_additions_but_not_removals() {
     let mut cluster = cluster(Policy { quota_files: 2, ..Policy::default() });
     cluster.write("/a");
     cluster.write("/b");
     let over = |cluster: &mut Cluster| {
         let content = cluster.content();
-        cluster.run(command::Write::new(ADA, at("/c"), content).into()).map_err(|no| no.kind)
+        cluster.run(command::Write::new(ADA, at("/c"), content).into()).map_err(|rejection| rejection.kind)
     };
     assert_eq!(over(&mut cluster), Err(RejectionKind::QuotaExceeded));
-    assert_eq!(kind(&mut cluster, copy("/a", "/c")), RejectionKind::QuotaExceeded);
+    assert_eq!(rejection_kind(&mut cluster, copy("/a", "/c")), RejectionKind::QuotaExceeded);
     // A user's own quota overrides the policy. A quota below the current usage deletes nothing.
     cluster.must(command::SetQuota { user: ADA, max_bytes: Some(15), max_files: Some(0) }.into());
     assert_eq!(over(&mut cluster), Err(RejectionKind::QuotaExceeded));
     let content = cluster.content();
     let update = command::Update { user: ADA, file: file("/a"), content, precondition: None, lock: None };
-    assert_eq!(kind(&mut cluster, update), RejectionKind::QuotaExceeded, "the old version counts");
+    assert_eq!(rejection_kind(&mut cluster, update), RejectionKind::QuotaExceeded, "the old version counts");
     cluster.must(delete("/a", true).into());
     assert_eq!(over(&mut cluster), Err(RejectionKind::QuotaExceeded));
     cluster.must(command::SetQuota { user: ADA, max_bytes: Some(20), max_files: None }.into());
@@ -278,18 +282,18 @@ fn a_quota_lets_nothing_in_and_everything_out() {
     cluster.must(share.into());
     let content = cluster.content();
     let spot = PathRef { owner: Some("ada".to_owned()), ..at("/from bob") };
-    assert_eq!(kind(&mut cluster, command::Write::new(BOB, spot, content)), RejectionKind::QuotaExceeded);
+    assert_eq!(rejection_kind(&mut cluster, command::Write::new(BOB, spot, content)), RejectionKind::QuotaExceeded);
     assert_eq!(usage(&cluster, BOB), (0, 0));
     assert_eq!(
-        kind(&mut cluster, command::SetQuota { user: UserId(9), max_bytes: None, max_files: None }),
+        rejection_kind(&mut cluster, command::SetQuota { user: UserId(9), max_bytes: None, max_files: None }),
         RejectionKind::NotFound
     );
-    cluster.sound();
+    cluster.assert_consistent();
     assert_eq!(Usage::default().max_bytes, None);
 }
 
 #[test]
-fn an_entry_with_ten_thousand_versions_goes_in_bounded_steps() {
+fn ten_thousand_versions_are_reaped_in_bounded_steps() {
     let mut cluster = cluster(Policy { versions_keep: 100_000, ..Policy::default() });
     cluster.write("/a");
     for _ in 0..10_000 {
@@ -299,6 +303,6 @@ fn an_entry_with_ten_thousand_versions_goes_in_bounded_steps() {
     assert_eq!(usage(&cluster, ADA), (100_010, 1));
     cluster.must(delete("/a", true).into());
     assert!(cluster.touched <= 10, "{}", cluster.touched);
-    end_all(&mut cluster);
+    run_maintenance(&mut cluster);
     assert_eq!((rows(&cluster, Table::Contents), usage(&cluster, ADA)), (0, (0, 0)));
 }

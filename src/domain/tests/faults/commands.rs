@@ -2,11 +2,11 @@
 
 mod buckets;
 mod history;
+mod indexes;
 mod lifecycle;
 mod mounts;
-mod places;
 
-use ringmaster_domain::rows::{FolderMetadata, LinkTerms, Rotation, SweepKind, UploadTerms, WrappedKey};
+use ringmaster_domain::rows::{FolderMetadata, LinkTerms, SecretRotation, SweepKind, UploadTerms, WrappedKey};
 use ringmaster_domain::safe_mode::SafeModeReason;
 use ringmaster_domain::terms::{NewContent, NewPiece, RestoredRow};
 use ringmaster_domain::{
@@ -14,9 +14,9 @@ use ringmaster_domain::{
     WallTime, command,
 };
 
+pub(crate) use self::indexes::{COMMAND_COUNT, command_index};
 pub(crate) use self::lifecycle::bucket_with_rules;
 pub(crate) use self::mounts::with_live_handles;
-pub(crate) use self::places::{COMMANDS, place};
 use crate::faults::source::Source;
 
 fn kind(s: &mut Source<'_>) -> SweepKind {
@@ -24,7 +24,7 @@ fn kind(s: &mut Source<'_>) -> SweepKind {
 }
 
 pub(crate) fn command(s: &mut Source<'_>) -> Command {
-    match s.byte() as usize % COMMANDS {
+    match s.byte() as usize % COMMAND_COUNT {
         0 => command::Bootstrap { cluster_id: ClusterId(1), name: s.text(), policy: s.policy() }.into(),
         1 => command::SetPolicy(s.policy()).into(),
         2 => command::Signup { username: s.text(), password_hash: s.text() }.into(),
@@ -67,8 +67,10 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             break_locks: s.flag(),
         }
         .into(),
-        10 => command::Share { user: s.user(), file: s.file_ref(), with: with(s), permission: s.permission() }.into(),
-        11 => command::Unshare { user: s.user(), file: s.file_ref(), with: with(s) }.into(),
+        10 => {
+            command::Share { user: s.user(), file: s.file_ref(), with: grantee(s), permission: s.permission() }.into()
+        }
+        11 => command::Unshare { user: s.user(), file: s.file_ref(), with: grantee(s) }.into(),
         12 => command::Lock { user: s.user(), file: s.file_ref(), lock: s.new_lock() }.into(),
         13 => command::Renew { user: s.user(), lock: s.proof(), ttl_ms: s.ttl() }.into(),
         14 => command::Unlock { user: s.user(), lock: s.proof() }.into(),
@@ -84,11 +86,11 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
                 .into()
         }
         19 => command::ServerFull { server_id: s.server(), epoch: s.epoch(), full: s.flag() }.into(),
-        20 => command::Rehome { changes: s.many(Source::home) }.into(),
+        20 => command::Rehome { changes: s.many(Source::placement_change) }.into(),
         21 => command::Condemn { copies: s.many(Source::copy) }.into(),
         22 => command::Deleted { copies: s.many(Source::copy) }.into(),
         23 => command::Report { copies: s.many(Source::copy) }.into(),
-        128 => command::WriteOff { extents: s.many(Source::place), grace_ms: s.number() }.into(),
+        128 => command::WriteOff { extents: s.many(Source::extent_at), grace_ms: s.number() }.into(),
         24 => command::Drain { server_id: s.server() }.into(),
         25 => command::Undrain { server_id: s.server() }.into(),
         26 => command::RemoveServer { server_id: s.server() }.into(),
@@ -97,15 +99,15 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         29 => command::AdvanceSweep {
             kind: kind(s),
             since: ClusterTime(s.number()),
-            through: s.maybe(Source::place),
+            through: s.maybe(Source::extent_at),
             done: s.flag(),
             short: s.flag(),
-            owed: s.many(Source::place),
+            owed: s.many(Source::extent_at),
         }
         .into(),
         30 => command::Hold { hold_id: HoldId(s.pick(20).into()), ttl_ms: s.ttl(), renew: s.flag() }.into(),
         31 => command::Release { hold_id: HoldId(s.pick(20).into()) }.into(),
-        32 => command::Restore { backup: s.sha256(), rows: s.many(junk), taken_at: s.time() }.into(),
+        32 => command::Restore { backup: s.sha256(), rows: s.many(garbage_row), taken_at: s.time() }.into(),
         33 => {
             let (backup, content_id) = (s.sha256(), s.content_id());
             command::RestoreContent { backup, content_id, row: bytes(s), content: s.content() }.into()
@@ -301,7 +303,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             manage: s.one_in(4),
             imported_id: s.one_in(16).then(|| s.text()),
             terms: s.one_in(4).then(|| match s.small() {
-                most if most % 2 == 1 => LinkTerms { downloads: Some(most), ..LinkTerms::default() },
+                limit if limit % 2 == 1 => LinkTerms { downloads: Some(limit), ..LinkTerms::default() },
                 max_files => {
                     let uploads = Some(UploadTerms { max_files, max_bytes: 1 << 20, files: 0, bytes: 0 });
                     LinkTerms { uploads, ..LinkTerms::default() }
@@ -325,7 +327,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         80 => command::RemoveGroup { user: s.user(), name: group(s) }.into(),
         81 => command::SetGroupMember { user: s.user(), group: group(s), username: s.text(), manager: s.flag() }.into(),
         82 => command::DropGroupMember { user: s.user(), group: group(s), username: s.text() }.into(),
-        83 => command::WrapKey { before: s.maybe(wrapped), next: wrapped(s) }.into(),
+        83 => command::WrapKey { before: s.maybe(wrapped_key), next: wrapped_key(s) }.into(),
         84 => command::RotateSecret { user: s.user() }.into(),
         85 => command::FollowRotation { before: rotation(s), next: s.maybe(rotation) }.into(),
         86 => command::EndCredentials { users: s.many(Source::user) }.into(),
@@ -359,7 +361,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         105 => command::FreeBucketName { user: s.user(), name: s.text() }.into(),
         106 => command::SetPublicAccessBlock { user: s.user(), block: buckets::block(s) }.into(),
         100 => history::set_version(s),
-        place @ 110..=125 => mounts::command(place, s),
+        index @ 110..=125 => mounts::command(index, s),
         109 => history::delete_object(s),
         101 => {
             let modified_at = s.maybe(|s| WallTime(s.number()));
@@ -375,12 +377,12 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         }
         .into(),
         // In a real log, the frame of a schema beyond the newest would stop this program.
-        _ => command::RaiseSchema { to: command::Raised(Schema(s.number() % (Schema::NEWEST.0 + 2))) }.into(),
+        _ => command::RaiseSchema { to: command::TargetSchema(Schema(s.number() % (Schema::NEWEST.0 + 2))) }.into(),
     }
 }
 
-fn orphan(s: &mut Source<'_>) -> command::Orphan {
-    command::Orphan { blob_id: s.blob(), copy_id: s.copy_id(), size: s.number() }
+fn orphan(s: &mut Source<'_>) -> command::OrphanCopy {
+    command::OrphanCopy { blob_id: s.blob(), copy_id: s.copy_id(), size: s.number() }
 }
 
 fn registration(s: &mut Source<'_>) -> command::RegisterServer {
@@ -395,18 +397,18 @@ fn registration(s: &mut Source<'_>) -> command::RegisterServer {
     }
 }
 
-fn policy_values(s: &mut Source<'_>) -> ringmaster_domain::PolicyAsked {
+fn policy_values(s: &mut Source<'_>) -> ringmaster_domain::PolicyUpdate {
     let (copies, min_copies, trash_ms) = (s.maybe(Source::small), s.maybe(Source::small), s.maybe(Source::number));
-    ringmaster_domain::PolicyAsked { copies, min_copies, trash_ms, ..Default::default() }
+    ringmaster_domain::PolicyUpdate { copies, min_copies, trash_ms, ..Default::default() }
 }
 
 /// Usually one of two data keys.
-fn wrapped(s: &mut Source<'_>) -> WrappedKey {
+fn wrapped_key(s: &mut Source<'_>) -> WrappedKey {
     WrappedKey { by: SecretId(s.pick(2)), sealed: if s.one_in(4) { bytes(s) } else { vec![1] } }
 }
 
-fn rotation(s: &mut Source<'_>) -> Rotation {
-    Rotation { to: s.flag().then(|| SecretId(s.pick(2))) }
+fn rotation(s: &mut Source<'_>) -> SecretRotation {
+    SecretRotation { to: s.flag().then(|| SecretId(s.pick(2))) }
 }
 
 /// Usually one of two names that no user has.
@@ -415,7 +417,7 @@ fn group(s: &mut Source<'_>) -> String {
 }
 
 /// A user or a group.
-fn with(s: &mut Source<'_>) -> String {
+fn grantee(s: &mut Source<'_>) -> String {
     if s.one_in(4) { group(s) } else { s.text() }
 }
 
@@ -428,6 +430,6 @@ fn bytes(s: &mut Source<'_>) -> Vec<u8> {
     (0..count).map(|_| s.byte()).collect()
 }
 
-fn junk(s: &mut Source<'_>) -> RestoredRow {
+fn garbage_row(s: &mut Source<'_>) -> RestoredRow {
     RestoredRow { table: Table::KNOWN[s.pick(Table::KNOWN.len() as u64) as usize], key: bytes(s), value: bytes(s) }
 }

@@ -3,23 +3,23 @@
 
 mod commands;
 mod counting;
+mod fixture;
 mod keys;
 mod reads;
 mod recount;
 mod restored;
 mod salvage;
 mod source;
-mod stage;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
-use ringmaster_domain::{ClusterTime, Proposal, Stamped, WallTime};
+use ringmaster_domain::{ClusterTime, Proposal, StampedProposal, WallTime};
 
+use crate::faults::fixture::Fixture;
 use crate::faults::source::Source;
-use crate::faults::stage::Stage;
 
 /// `RINGMASTER_TEST_FAULT_CASES` sets the number of cases; a thorough run uses a million. A failure prints the shortest
 /// input that still fails.
@@ -28,8 +28,8 @@ fn config() -> ProptestConfig {
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
 }
 
-fn steps(most: usize) -> impl Strategy<Value = Vec<Vec<u8>>> {
-    proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..64), 1..most)
+fn steps(max: usize) -> impl Strategy<Value = Vec<Vec<u8>>> {
+    proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..64), 1..max)
 }
 
 /// The commands of the golden records.
@@ -40,75 +40,75 @@ static GOLDEN: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     lines.map(|line| hex::decode(line.rsplit(' ').next().unwrap_or_default()).expect("it is hexadecimal")).collect()
 });
 
-fn busy() -> Stage {
-    let mut stage = Stage::bootstrapped();
+fn populated() -> Fixture {
+    let mut fixture = Fixture::bootstrapped();
     for name in ["a", "b", "c"] {
-        stage.signup(name);
+        fixture.signup(name);
     }
-    stage.servers(5);
-    stage.large();
-    stage.run(commands::bucket_with_rules()).expect("the name is free");
-    stage
+    fixture.servers(5);
+    fixture.write_large();
+    fixture.run(commands::bucket_with_rules()).expect("the name is free");
+    fixture
 }
 
 proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn any_entries_are_answered(steps in steps(24), last in proptest::collection::vec(any::<u8>(), 0..200)) {
-        let mut stage = busy();
+    fn arbitrary_entries_cause_no_fault(steps in steps(24), last in proptest::collection::vec(any::<u8>(), 0..200)) {
+        let mut fixture = populated();
         for step in &steps {
-            stage.step(step, false);
+            fixture.step(step, false);
         }
         let mut s = Source::new(&last);
-        stage.leader(&mut s);
-        stage.ask(&mut s);
-        stage.assert_sound();
+        fixture.run_leader_jobs(&mut s);
+        fixture.run_queries(&mut s);
+        fixture.assert_consistent();
     }
 
     #[test]
-    fn damaged_entries_are_answered(
+    fn damaged_entries_cause_no_fault(
         damages in proptest::collection::vec((0..200_usize, any::<prop::sample::Index>(), any::<u8>(), any::<u64>()), 1..60),
     ) {
-        let mut stage = busy();
+        let mut fixture = populated();
         for (line, place, byte, at) in damages {
             let mut bytes = GOLDEN[line % GOLDEN.len()].clone();
             let place = place.index(bytes.len());
             bytes[place] = byte;
             if let Ok(proposal) = Proposal::decode(&bytes) {
                 let at = if byte % 16 == 0 { at } else { at % 100_000 };
-                stage.apply(&Stamped { at: ClusterTime(at), wall: WallTime(at), proposal }).ok();
+                fixture.apply(&StampedProposal { at: ClusterTime(at), wall: WallTime(at), proposal }).ok();
             }
         }
-        stage.leader(&mut Source::new(&[]));
-        stage.ask(&mut Source::new(&[1, 2, 3]));
+        fixture.run_leader_jobs(&mut Source::new(&[]));
+        fixture.run_queries(&mut Source::new(&[1, 2, 3]));
     }
 
     #[test]
-    fn any_restored_rows_are_lived_with(
+    fn arbitrary_restored_rows_cause_no_fault(
         rows in steps(24),
         after in steps(16),
         last in proptest::collection::vec(any::<u8>(), 0..200),
     ) {
-        let mut stage = Stage::bootstrapped();
-        stage.servers(5);
+        let mut fixture = Fixture::bootstrapped();
+        fixture.servers(5);
         for step in &rows {
-            stage.step(step, true);
+            fixture.step(step, true);
         }
-        stage.seal();
+        fixture.seal();
         for step in &after {
-            stage.step(step, false);
+            fixture.step(step, false);
         }
         let mut s = Source::new(&last);
-        stage.leader(&mut s);
-        stage.leader(&mut s);
-        stage.ask(&mut s);
+        fixture.run_leader_jobs(&mut s);
+        fixture.run_leader_jobs(&mut s);
+        fixture.run_queries(&mut s);
     }
 }
 
 /// Checks the generator's coverage, without which the tests above would prove little.
 #[test]
-fn every_command_is_made_and_taken() {
+fn every_command_is_generated_and_accepted() {
     let mut seed = 1_u64;
     let mut bytes = move || {
         // SplitMix64: with the top bytes of a linear generator some steps never follow each other.
@@ -123,19 +123,19 @@ fn every_command_is_made_and_taken() {
     let mut taken = BTreeSet::new();
     for round in 0..1000 {
         let restoring = round % 3 == 0;
-        let mut stage = if restoring { Stage::bootstrapped() } else { busy() };
+        let mut fixture = if restoring { Fixture::bootstrapped() } else { populated() };
         if restoring {
-            stage.servers(5);
-            (0..20).for_each(|_| stage.step(&bytes(), true));
-            stage.seal();
+            fixture.servers(5);
+            (0..20).for_each(|_| fixture.step(&bytes(), true));
+            fixture.seal();
         }
         // Some commands need state that several other commands have created.
-        (0..400).for_each(|_| stage.step(&bytes(), false));
-        taken.append(&mut stage.taken);
-        if taken.len() == commands::COMMANDS {
+        (0..400).for_each(|_| fixture.step(&bytes(), false));
+        taken.append(&mut fixture.accepted);
+        if taken.len() == commands::COMMAND_COUNT {
             return;
         }
     }
-    let missing: Vec<_> = (0..commands::COMMANDS).filter(|place| !taken.contains(place)).collect();
+    let missing: Vec<_> = (0..commands::COMMAND_COUNT).filter(|place| !taken.contains(place)).collect();
     assert!(missing.is_empty(), "never taken: {missing:?}");
 }

@@ -2,22 +2,22 @@
 
 use ringmaster_domain::terms::{FileRef, NewContent, Operation, PathRef, Receipt};
 use ringmaster_domain::{
-    BlobId, ClusterTime, Command, CopyId, Epoch, FilePath, Proposal, ServerId, Sha256, Stamped, UserId, WallTime,
-    command,
+    BlobId, ClusterTime, Command, CopyId, Epoch, FilePath, Proposal, ServerId, Sha256, StampedProposal, UserId,
+    WallTime, command,
 };
 
-use crate::faults::counting::Work;
-use crate::faults::stage::Stage;
+use crate::faults::counting::AccessCounts;
+use crate::faults::fixture::Fixture;
 
 const COPIES: usize = 2;
 /// Reads of the idempotency record, the account, the owner's usage, the content's id, and the parent or the file
 /// itself. Tables in memory (cluster time, the policy, the servers) are not counted.
-const FIXED: usize = 5;
+const FIXED_READS: usize = 5;
 /// A read of the parent's child counts. They show whether it has directories without files, among which a new name
 /// would also be looked up.
-const NEW_NAME: usize = 1;
+const NEW_NAME_READS: usize = 1;
 /// Reads that check whether the blob is already recorded on the server, and whether the copy is garbage.
-const A_COPY: usize = 2;
+const READS_PER_COPY: usize = 2;
 
 fn content(blob: u128, servers: [u64; COPIES]) -> NewContent {
     let receipt = |server| Receipt {
@@ -41,7 +41,7 @@ fn at(owner: Option<&str>, path: &str) -> PathRef {
 }
 
 /// Applies a command under an operation id, like a user's request.
-fn send(stage: &mut Stage, id: &str, user: UserId, command: impl Into<Command>) -> Work {
+fn send(fixture: &mut Fixture, id: &str, user: UserId, command: impl Into<Command>) -> AccessCounts {
     let operation = Some(Operation {
         user,
         id: id.to_owned(),
@@ -52,17 +52,17 @@ fn send(stage: &mut Stage, id: &str, user: UserId, command: impl Into<Command>) 
         shown: Vec::new(),
     });
     let proposal = Proposal { operation, ..Proposal::new(command.into()) };
-    let stamped = Stamped { at: ClusterTime(stage.now), wall: WallTime(0), proposal };
-    stage.apply(&stamped).expect("the command is allowed");
-    stage.last
+    let stamped = StampedProposal { at: ClusterTime(fixture.now), wall: WallTime(0), proposal };
+    fixture.apply(&stamped).expect("the command is allowed");
+    fixture.last_counts
 }
 
 /// The cost of a write and an update in Ada's tree, first by Ada and then by Bob, in a cluster of the given size.
-fn reads(servers: u64, files: u64) -> [Work; 4] {
-    let mut stage = Stage::bootstrapped();
-    stage.signup("a");
-    stage.signup("b");
-    stage.servers(servers);
+fn reads(servers: u64, files: u64) -> [AccessCounts; 4] {
+    let mut fixture = Fixture::bootstrapped();
+    fixture.signup("a");
+    fixture.signup("b");
+    fixture.servers(servers);
     let (ada, bob) = (UserId(1), UserId(2));
     for file in 0..files {
         let path = format!("/d{}/{file}", file % 100);
@@ -74,34 +74,34 @@ fn reads(servers: u64, files: u64) -> [Work; 4] {
             replace: None,
             locked: None,
         };
-        stage.run(write.into()).expect("the command is allowed");
+        fixture.run(write.into()).expect("the command is allowed");
     }
     let shared = command::Mkdir { user: ada, at: at(None, "/x/y"), keeps_nothing: false };
-    stage.run(shared.into()).expect("the command is allowed");
+    fixture.run(shared.into()).expect("the command is allowed");
     let share = command::Share {
         user: ada,
         file: FileRef::Path(at(None, "/")),
         with: "b".to_owned(),
         permission: ringmaster_domain::Permission::Read,
     };
-    stage.run(share.into()).expect("the command is allowed");
+    fixture.run(share.into()).expect("the command is allowed");
     let share = command::Share {
         user: ada,
         file: FileRef::Path(at(None, "/x/y")),
         with: "b".to_owned(),
         permission: ringmaster_domain::Permission::Write,
     };
-    stage.run(share.into()).expect("the command is allowed");
+    fixture.run(share.into()).expect("the command is allowed");
     // The retention settings of directories are looked up in memory.
     for path in ["/", "/x", "/x/y"] {
         let directory = FileRef::Path(at(None, path));
         let (versions_keep, versions_ms) = (Some(5), None);
         let set = command::SetRetention { user: ada, directory, versions_keep, versions_ms, trash_ms: Some(1) };
-        stage.run(set.into()).expect("the command is allowed");
+        fixture.run(set.into()).expect("the command is allowed");
     }
     // A directory's span is updated only when a path is longer than all earlier paths.
     let longest = command::Write::new(ada, at(None, "/x/y/the longest"), content(90, [1, 2]));
-    stage.run(longest.into()).expect("the command is allowed");
+    fixture.run(longest.into()).expect("the command is allowed");
     let update = |user, at: PathRef, blob| command::Update {
         user,
         file: FileRef::Path(at),
@@ -113,10 +113,10 @@ fn reads(servers: u64, files: u64) -> [Work; 4] {
     let theirs = at(Some("a"), "/x/y/theirs");
     let other = command::Write::new(bob, theirs.clone(), content(3, [1, 2]));
     [
-        send(&mut stage, "1", ada, write),
-        send(&mut stage, "2", ada, update(ada, at(None, "/x/y/mine"), 2)),
-        send(&mut stage, "3", bob, other),
-        send(&mut stage, "4", bob, update(bob, theirs, 4)),
+        send(&mut fixture, "1", ada, write),
+        send(&mut fixture, "2", ada, update(ada, at(None, "/x/y/mine"), 2)),
+        send(&mut fixture, "3", bob, other),
+        send(&mut fixture, "4", bob, update(bob, theirs, 4)),
     ]
 }
 
@@ -129,9 +129,9 @@ fn a_write_reads_as_much_in_a_large_cluster_as_in_a_small_one() {
     assert!(small.iter().all(|work| work.scanned == 0), "{small:?}");
     let depth = 3;
     let [write, update, other_write, other_update] = small.map(|work| work.gets);
-    let most = depth + FIXED + A_COPY * COPIES;
-    assert_eq!((write, update), (most + NEW_NAME, most));
+    let base = depth + FIXED_READS + READS_PER_COPY * COPIES;
+    assert_eq!((write, update), (base + NEW_NAME_READS, base));
     // Extra reads: the owner's name and account, the user's groups, and the grants along the path. An update searches
     // for grants from the file upwards, and stops at the first write grant.
-    assert_eq!((other_write, other_update), (most + depth + 3 + NEW_NAME, most + 3));
+    assert_eq!((other_write, other_update), (base + depth + 3 + NEW_NAME_READS, base + 3));
 }

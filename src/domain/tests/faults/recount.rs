@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use ringmaster_domain::plan::{Observed, Task};
+use ringmaster_domain::plan::{LeaderObservations, MaintenanceTask};
 use ringmaster_domain::terms::{FileRef, NewContent, PathRef, Receipt};
 use ringmaster_domain::{
     BlobId, ClusterTime, Command, CopyId, Epoch, FilePath, Outcome, ReadStore, RejectionKind, ServerId, Sha256, Store,
     Table, UserId, check, command, plan, query,
 };
 
-use crate::faults::stage::Stage;
+use crate::faults::fixture::Fixture;
 
 const ADA: UserId = UserId(1);
 /// More than two batches at each server.
@@ -30,27 +30,27 @@ fn without_counters(row: &[u8]) -> Vec<u8> {
             }
         }
     }
-    let (mut at, mut kept) = (1, vec![row[0]]);
+    let (mut at, mut stripped) = (1, vec![row[0]]);
     while at < row.len() {
         let start = at;
         let key = varint(row, &mut at);
         let value = varint(row, &mut at);
         at += if key & 7 == 2 { value } else { 0 };
         if !(9..=11).contains(&(key >> 3)) {
-            kept.extend_from_slice(&row[start..at]);
+            stripped.extend_from_slice(&row[start..at]);
         }
     }
-    kept
+    stripped
 }
 
-fn content(stage: &Stage, blob: u64) -> NewContent {
+fn content(fixture: &Fixture, blob: u64) -> NewContent {
     let receipt = |id| {
-        let server = query::server(&stage.counting, ServerId(id)).expect("no fault").expect("it is known");
+        let server = query::server(&fixture.counting, ServerId(id)).expect("no fault").expect("it is known");
         Receipt {
             server_id: ServerId(id),
             epoch: server.epoch,
             copy_id: CopyId(blob.into()),
-            received_at: ClusterTime(stage.now),
+            received_at: ClusterTime(fixture.now),
         }
     };
     NewContent {
@@ -68,12 +68,12 @@ fn at(file: u64) -> PathRef {
     PathRef { owner: None, path: FilePath::parse(&format!("/{file}")).expect("the path is valid") }
 }
 
-fn write(stage: &mut Stage, file: u64) {
-    let content = content(stage, file);
-    stage.run(command::Write::new(ADA, at(file), content).into()).ok();
+fn write(fixture: &mut Fixture, file: u64) {
+    let content = content(fixture, file);
+    fixture.run(command::Write::new(ADA, at(file), content).into()).ok();
 }
 
-fn delete(stage: &mut Stage, file: u64) {
+fn delete(fixture: &mut Fixture, file: u64) {
     let file = FileRef::Path(at(file));
     let delete = command::Delete {
         user: ADA,
@@ -84,65 +84,70 @@ fn delete(stage: &mut Stage, file: u64) {
         permanently: true,
         break_locks: false,
     };
-    stage.run(delete.into()).ok();
+    fixture.run(delete.into()).ok();
 }
 
 /// Two servers with many files, whose counters are zero.
-fn damaged() -> Stage {
-    let mut stage = Stage::bootstrapped();
-    stage.signup("a");
-    stage.servers(2);
+fn damaged() -> Fixture {
+    let mut fixture = Fixture::bootstrapped();
+    fixture.signup("a");
+    fixture.servers(2);
     for file in 0..FILES {
-        write(&mut stage, file);
+        write(&mut fixture, file);
     }
-    for (key, value) in stage.counting.scan(Table::Servers, &[], None, 10).expect("no fault") {
-        stage.counting.put(Table::Servers, &key, &without_counters(&value)).expect("no fault");
+    for (key, value) in fixture.counting.scan(Table::Servers, &[], None, 10).expect("no fault") {
+        fixture.counting.put(Table::Servers, &key, &without_counters(&value)).expect("no fault");
     }
-    stage
+    fixture
 }
 
-fn recounting(stage: &Stage) -> Vec<ServerId> {
-    let servers = query::servers(&stage.counting).expect("no fault");
+fn recounting(fixture: &Fixture) -> Vec<ServerId> {
+    let servers = query::servers(&fixture.counting).expect("no fault");
     servers.iter().filter(|server| server.recount.is_some()).map(|server| server.server_id).collect()
 }
 
-fn recounts(stage: &Stage) -> Vec<Command> {
-    let observed = Observed { now: ClusterTime(stage.now), room: 10, suspect: BTreeSet::new(), ..Observed::default() };
-    let tasks = plan(&stage.counting, &observed).expect("no fault").tasks;
-    let of_it = |task| match task {
-        Task::Propose(command @ Command::Recount(_)) => Some(command),
+fn recounts(fixture: &Fixture) -> Vec<Command> {
+    let observed = LeaderObservations {
+        now: ClusterTime(fixture.now),
+        room: 10,
+        suspect: BTreeSet::new(),
+        ..LeaderObservations::default()
+    };
+    let tasks = plan(&fixture.counting, &observed).expect("no fault").tasks;
+    let as_recount = |task| match task {
+        MaintenanceTask::Propose(command @ Command::Recount(_)) => Some(command),
         _ => None,
     };
-    tasks.into_iter().filter_map(of_it).collect()
+    tasks.into_iter().filter_map(as_recount).collect()
 }
 
-fn assert_sound(stage: &Stage) {
-    let broken = check(&stage.counting).expect("no fault");
-    assert!(broken.is_empty(), "{broken:#?}");
+fn assert_consistent(fixture: &Fixture) {
+    let violations = check(&fixture.counting).expect("no fault");
+    assert!(violations.is_empty(), "{violations:#?}");
 }
 
 #[test]
-fn a_counter_below_nothing_is_counted_anew_in_batches() {
-    let mut stage = damaged();
-    assert!(recounts(&stage).is_empty(), "nobody has noticed yet");
-    delete(&mut stage, 0);
-    assert_eq!(recounting(&stage), [ServerId(1), ServerId(2)]);
-    assert_sound(&stage);
+fn counter_underflow_starts_a_batched_recount() {
+    let mut fixture = damaged();
+    assert!(recounts(&fixture).is_empty(), "nobody has noticed yet");
+    delete(&mut fixture, 0);
+    assert_eq!(recounting(&fixture), [ServerId(1), ServerId(2)]);
+    assert_consistent(&fixture);
     // The counters are not trusted during the recount.
-    stage.run(command::Drain { server_id: ServerId(1) }.into()).expect("it is known");
-    let refusal = stage.run(command::RemoveServer { server_id: ServerId(1) }.into()).expect_err("it has files");
+    fixture.run(command::Drain { server_id: ServerId(1) }.into()).expect("it is known");
+    let refusal = fixture.run(command::RemoveServer { server_id: ServerId(1) }.into()).expect_err("it has files");
     assert_eq!(refusal.kind, RejectionKind::NotEmpty);
-    for command in recounts(&stage) {
+    for command in recounts(&fixture) {
         let mut batches = 1;
-        while let Outcome::Progress { more: true, rows } = stage.run(command.clone()).expect("it is taken") {
+        while let Outcome::Progress { more: true, rows } = fixture.run(command.clone()).expect("it is taken") {
             assert_eq!(rows, 250);
             batches += 1;
         }
         assert_eq!(batches, 3);
-        assert_sound(&stage);
+        assert_consistent(&fixture);
     }
-    assert!(recounting(&stage).is_empty() && recounts(&stage).is_empty());
-    let server = query::server(&stage.counting, ServerId(1)).expect("no fault").expect("it is known");
+    assert!(recounting(&fixture).is_empty() && recounts(&fixture).is_empty());
+    let server = query::server(&fixture.counting, ServerId(1)).expect("no fault").expect("it is known");
     assert_eq!(server.named(), FILES - 1);
 }
 
@@ -150,26 +155,26 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 6, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_changes_meanwhile_is_counted(steps in proptest::collection::vec((0..8_u8, 0..2 * FILES), 20..80)) {
-        let mut stage = damaged();
-        delete(&mut stage, 0);
+    fn recount_includes_concurrent_changes(steps in proptest::collection::vec((0..8_u8, 0..2 * FILES), 20..80)) {
+        let mut fixture = damaged();
+        delete(&mut fixture, 0);
         for (act, file) in steps {
-            stage.now += 20_000;
+            fixture.now += 20_000;
             match act {
                 0 => {
-                    for command in recounts(&stage) {
-                        stage.run(command).expect("it is taken");
+                    for command in recounts(&fixture) {
+                        fixture.run(command).expect("it is taken");
                     }
                 }
                 1 => {
                     let (server_id, epoch) = (ServerId(1 + file % 2), Epoch(1 + file % 3));
-                    stage.run(command::ServerDown { server_id, epoch, incarnation: None }.into()).ok();
+                    fixture.run(command::ServerDown { server_id, epoch, incarnation: None }.into()).ok();
                 }
                 2 => {
-                    stage.run(crate::faults::stage::registration(file % 2)).ok();
+                    fixture.run(crate::faults::fixture::registration(file % 2)).ok();
                 }
                 3 => {
-                    let content = content(&stage, file + 10_000 + stage.now);
+                    let content = content(&fixture, file + 10_000 + fixture.now);
                     let update = command::Update {
                         user: ADA,
                         file: FileRef::Path(at(file)),
@@ -177,20 +182,20 @@ proptest! {
                         precondition: None,
                         lock: None,
                     };
-                    stage.run(update.into()).ok();
+                    fixture.run(update.into()).ok();
                 }
-                4 | 5 => delete(&mut stage, file),
-                _ => write(&mut stage, file),
+                4 | 5 => delete(&mut fixture, file),
+                _ => write(&mut fixture, file),
             }
             if act < 3 {
-                assert_sound(&stage);
+                assert_consistent(&fixture);
             }
         }
-        while !recounting(&stage).is_empty() {
-            for command in recounts(&stage) {
-                stage.run(command).expect("it is taken");
+        while !recounting(&fixture).is_empty() {
+            for command in recounts(&fixture) {
+                fixture.run(command).expect("it is taken");
             }
         }
-        assert_sound(&stage);
+        assert_consistent(&fixture);
     }
 }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use ringmaster_domain::{MemoryStore, ReadStore, Schema, Store, Table, WallTime, check, query, salvage};
 
 use super::source::Source;
-use super::{busy, config, steps};
+use super::{config, populated, steps};
 
 /// Replaces every `stride`-th row of `table` with its version in `older`, if there is one.
 fn damage(store: &mut MemoryStore, older: &MemoryStore, table: Table, stride: usize) {
@@ -22,16 +22,16 @@ proptest! {
 
     #[test]
     fn a_salvaged_state_keeps_every_invariant(before in steps(150), after in steps(150), stride in 1..4_usize) {
-        let mut stage = busy();
-        before.iter().for_each(|step| stage.step(step, false));
-        let older = stage.counting.store.clone();
-        after.iter().for_each(|step| stage.step(step, false));
-        let sound = stage.counting.store.clone();
-        let cluster = query::cluster_info(&sound).unwrap().unwrap();
+        let mut fixture = populated();
+        before.iter().for_each(|step| fixture.step(step, false));
+        let older = fixture.counting.store.clone();
+        after.iter().for_each(|step| fixture.step(step, false));
+        let intact = fixture.counting.store.clone();
+        let cluster = query::cluster_info(&intact).unwrap().unwrap();
         let mut broken = Vec::new();
-        for table in Table::KNOWN.into_iter().filter(|table| sound.rows().any(|row| row.0 == *table)) {
+        for table in Table::KNOWN.into_iter().filter(|table| intact.rows().any(|row| row.0 == *table)) {
             for (kind, older) in [("lost", &MemoryStore::new()), ("outdated", &older)] {
-                let mut store = sound.clone();
+                let mut store = intact.clone();
                 damage(&mut store, older, table, stride);
                 salvage::restore_identity(&mut store, &cluster, Schema::NEWEST).unwrap();
                 salvage::reconcile(&mut store, WallTime(1)).unwrap();
@@ -40,14 +40,14 @@ proptest! {
                     continue;
                 }
                 if salvage::role(table) != salvage::TableRole::Primary {
-                    let mut kept = sound.rows().filter(|row| matches!(row.0, Table::Entries | Table::Versions));
+                    let mut kept = intact.rows().filter(|row| matches!(row.0, Table::Entries | Table::Versions));
                     assert!(kept.all(|(table, key, _)| store.get(table, key).unwrap().is_some()), "{table:?}");
                 }
                 if matches!(table, Table::Entries | Table::Contents | Table::Users) {
-                    stage.counting.store = store;
-                    after.iter().take(20).for_each(|step| stage.step(step, false));
-                    stage.leader(&mut Source::new(&[]));
-                    stage.assert_sound();
+                    fixture.counting.store = store;
+                    after.iter().take(20).for_each(|step| fixture.step(step, false));
+                    fixture.run_leader_jobs(&mut Source::new(&[]));
+                    fixture.assert_consistent();
                 }
             }
         }

@@ -1,11 +1,13 @@
 //! Generates values of every type from the bytes that proptest supplies, so that a failure shrinks with those bytes.
 
-use ringmaster_domain::attributes::{Algorithm, Attributes, Checksum, Description, NamedText, Tags};
+use ringmaster_domain::attributes::{
+    ChecksumKind, ClientChecksum, NamedText, ReplacementMetadata, Tags, VersionAttributes,
+};
 use ringmaster_domain::restored::GAP;
-use ringmaster_domain::rows::{Identity, Property};
+use ringmaster_domain::rows::{OidcIdentity, Property};
 use ringmaster_domain::terms::{
-    Admission, Etag, FileRef, LockProof, NewContent, NewExtent, NewHome, NewLock, Operation, PasswordProof, PathRef,
-    Policy, Precondition, Purpose, Receipt, Replace, SignupMode, Slot,
+    Etag, FileRef, LockProof, NewContent, NewExtent, NewLock, Operation, PasswordProof, PathRef, Policy, Precondition,
+    Receipt, ReplaceConditions, ReplicaSetChange, ReplicaSlot, SignupAdmission, SignupMode, UploadPurpose,
 };
 use ringmaster_domain::{
     AccessKey, BlobId, ClusterTime, ContentId, CopyAt, CopyId, Depth, Epoch, ExtentAt, Fence, FileId, FilePath,
@@ -60,7 +62,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    fn wide(&mut self) -> u128 {
+    fn wide_id(&mut self) -> u128 {
         if self.one_in(16) { u128::MAX - u128::from(self.number()) } else { u128::from(self.pick(8)) }
     }
 
@@ -108,7 +110,7 @@ impl<'a> Source<'a> {
     }
 
     pub(crate) fn blob(&mut self) -> BlobId {
-        BlobId(self.wide())
+        BlobId(self.wide_id())
     }
 
     /// Most contents have the same id as their blob.
@@ -116,12 +118,12 @@ impl<'a> Source<'a> {
         ContentId::of(self.blob())
     }
 
-    pub(crate) fn place(&mut self) -> ExtentAt {
+    pub(crate) fn extent_at(&mut self) -> ExtentAt {
         ExtentAt { content_id: self.content_id(), offset: if self.one_in(16) { self.number() } else { 0 } }
     }
 
     pub(crate) fn copy_id(&mut self) -> CopyId {
-        CopyId(self.wide())
+        CopyId(self.wide_id())
     }
 
     pub(crate) fn copy(&mut self) -> CopyAt {
@@ -144,18 +146,18 @@ impl<'a> Source<'a> {
         ClusterTime(if self.one_in(8) { self.number() } else { self.pick(250) * 1000 })
     }
 
-    pub(crate) fn identity(&mut self) -> Identity {
+    pub(crate) fn identity(&mut self) -> OidcIdentity {
         // Use few identities, so that they collide.
         let issuer = if self.one_in(16) { self.text() } else { "https://login.example.org".to_owned() };
-        Identity { issuer, subject: if self.one_in(8) { self.text() } else { self.pick(3).to_string() } }
+        OidcIdentity { issuer, subject: if self.one_in(8) { self.text() } else { self.pick(3).to_string() } }
     }
 
     pub(crate) fn access_key(&mut self) -> AccessKey {
-        AccessKey(self.wide())
+        AccessKey(self.wide_id())
     }
 
     pub(crate) fn incarnation(&mut self) -> Incarnation {
-        Incarnation(self.wide())
+        Incarnation(self.wide_id())
     }
 
     pub(crate) fn permission(&mut self) -> Permission {
@@ -227,8 +229,8 @@ impl<'a> Source<'a> {
         if self.one_in(4) { self.number() } else { 1000 + self.pick(200) * 1000 }
     }
 
-    pub(crate) fn replace(&mut self) -> Option<Replace> {
-        self.flag().then(|| Replace { precondition: self.precondition(), lock: self.lock_proof() })
+    pub(crate) fn replace(&mut self) -> Option<ReplaceConditions> {
+        self.flag().then(|| ReplaceConditions { precondition: self.precondition(), lock: self.lock_proof() })
     }
 
     pub(crate) fn named_text(&mut self) -> NamedText {
@@ -240,26 +242,26 @@ impl<'a> Source<'a> {
         self.one_in(4).then(|| Tags(self.many(Self::named_text)))
     }
 
-    pub(crate) fn description(&mut self) -> Option<Description> {
-        self.one_in(4).then(|| Description {
+    pub(crate) fn description(&mut self) -> Option<ReplacementMetadata> {
+        self.one_in(4).then(|| ReplacementMetadata {
             content_type: self.text(),
             mtime: self.maybe(|s| WallTime(s.number())),
             headers: self.many(Self::named_text),
         })
     }
 
-    pub(crate) fn attributes(&mut self) -> Option<Box<Attributes>> {
+    pub(crate) fn attributes(&mut self) -> Option<Box<VersionAttributes>> {
         if !self.one_in(4) {
             return None;
         }
         let checksum = |s: &mut Self| {
-            let algorithm = if s.flag() { Algorithm::Crc32 } else { Algorithm::Sha1 };
+            let algorithm = if s.flag() { ChecksumKind::Crc32 } else { ChecksumKind::Sha1 };
             let value = vec![s.byte(); if s.one_in(8) { 3 } else { algorithm.length() }];
-            Checksum { algorithm, value, composite: s.flag() }
+            ClientChecksum { algorithm, value, composite: s.flag() }
         };
-        Attributes {
+        VersionAttributes {
             mtime: self.maybe(|s| WallTime(s.number())),
-            md5: self.maybe(|s| Md5(s.wide())),
+            md5: self.maybe(|s| Md5(s.wide_id())),
             parts: if self.one_in(4) { self.small() } else { 0 },
             headers: self.many(Self::named_text),
             checksums: self.maybe(checksum).into_iter().collect(),
@@ -275,8 +277,8 @@ impl<'a> Source<'a> {
         .kept()
     }
 
-    pub(crate) fn origin(&mut self) -> Option<ringmaster_domain::attributes::Origin> {
-        self.one_in(16).then(|| ringmaster_domain::attributes::Origin {
+    pub(crate) fn origin(&mut self) -> Option<ringmaster_domain::attributes::ImportOrigin> {
+        self.one_in(16).then(|| ringmaster_domain::attributes::ImportOrigin {
             modified_at: WallTime(self.number()),
             etag: String::new(),
             is_null: self.flag(),
@@ -323,15 +325,15 @@ impl<'a> Source<'a> {
         if self.one_in(8) { self.number() } else { 64 * self.pick(4) }
     }
 
-    pub(crate) fn purpose(&mut self) -> Purpose {
+    pub(crate) fn purpose(&mut self) -> UploadPurpose {
         match self.pick(8) {
-            0 => Purpose::Restore { backup: BACKUP, row: vec![self.byte()] },
+            0 => UploadPurpose::Restore { backup: BACKUP, row: vec![self.byte()] },
             1..3 => {
                 let (precondition, lock) = (self.precondition(), self.lock_proof());
-                Purpose::Update { file: self.file_ref(), precondition, lock }
+                UploadPurpose::Update { file: self.file_ref(), precondition, lock }
             }
-            3 => Purpose::Part { upload_id: self.content_id(), number: 1 + self.pick(4) as u32 },
-            _ => Purpose::Write {
+            3 => UploadPurpose::Part { upload_id: self.content_id(), number: 1 + self.pick(4) as u32 },
+            _ => UploadPurpose::Write {
                 at: self.at(),
                 replace: self.replace(),
                 locked: self.maybe(Self::new_lock),
@@ -344,14 +346,14 @@ impl<'a> Source<'a> {
         vec![0; if self.one_in(16) { self.pick(400) as usize } else { 105 }]
     }
 
-    pub(crate) fn home(&mut self) -> NewHome {
-        NewHome {
-            at: self.place(),
+    pub(crate) fn placement_change(&mut self) -> ReplicaSetChange {
+        ReplicaSetChange {
+            at: self.extent_at(),
             blob_id: self.blob(),
             placement_rev: self.number(),
             slots: self.many(|source| match source.flag() {
-                true => Slot::Kept(source.server()),
-                false => Slot::Made(source.receipt()),
+                true => ReplicaSlot::Kept(source.server()),
+                false => ReplicaSlot::Made(source.receipt()),
             }),
         }
     }
@@ -387,11 +389,11 @@ impl<'a> Source<'a> {
         }
     }
 
-    pub(crate) fn admission(&mut self) -> Admission {
+    pub(crate) fn admission(&mut self) -> SignupAdmission {
         match self.pick(4) {
-            0 => Admission::Setup,
-            1 => Admission::Open,
-            _ => Admission::Invite(self.sha256()),
+            0 => SignupAdmission::Setup,
+            1 => SignupAdmission::Open,
+            _ => SignupAdmission::Invite(self.sha256()),
         }
     }
 

@@ -3,41 +3,41 @@
 use proptest::prelude::*;
 
 use ringmaster_domain::attributes::{NamedText, Tags};
-use ringmaster_domain::query::Wanted;
-use ringmaster_domain::response::Access;
+use ringmaster_domain::query::ObjectListQuery;
+use ringmaster_domain::response::AccessLevel;
 use ringmaster_domain::rows::FolderMetadata;
 use ringmaster_domain::terms::{FileRef, VersionChange};
 use ringmaster_domain::{Command, ReadStore as _, RejectionKind, Schema, Table, command, query};
 
-use crate::model::acts::{self, FolderAct, Step, USERS};
-use crate::model::reference::{Model, Place};
-use crate::model::stage::{Stage, Verdict, path_ref, user_id};
+use crate::model::actions::{self, FolderAction, Step, USERS};
+use crate::model::fixture::{ExpectedResult, Fixture, path_ref, user_id};
+use crate::model::reference::{Model, ModelPath};
 
 impl Model {
-    fn is_directory(&self, place: &Place) -> bool {
+    fn is_directory(&self, place: &ModelPath) -> bool {
         self.nodes.get(place).is_some_and(|node| node.version.is_none())
     }
 
-    fn may_change(&self, user: usize, place: &Place) -> Result<(), RejectionKind> {
-        if self.reach(user, Some(place))?.1 < Access::Write {
+    fn may_change(&self, user: usize, place: &ModelPath) -> Result<(), RejectionKind> {
+        if self.resolve(user, Some(place))?.1 < AccessLevel::Write {
             return Err(RejectionKind::Forbidden);
         }
-        self.unlocked(place, user, None)
+        self.check_unlocked(place, user, None)
     }
 
     fn put_folder(
         &mut self,
         user: usize,
-        place: &Place,
+        place: &ModelPath,
         kind: &str,
         exists: Option<bool>,
     ) -> Result<(), RejectionKind> {
-        let is_there = self.is_directory(place);
-        if is_there { self.may_change(user, place) } else { self.may_put(user, place) }?;
-        if exists.is_some_and(|exists| exists != (is_there && !self.nodes[place].implicit)) {
+        let is_present = self.is_directory(place);
+        if is_present { self.may_change(user, place) } else { self.may_put(user, place) }?;
+        if exists.is_some_and(|exists| exists != (is_present && !self.nodes[place].implicit)) {
             return Err(RejectionKind::VersionConflict);
         }
-        if !is_there {
+        if !is_present {
             self.create(user, place, None)?;
         }
         self.end_void_lock(place);
@@ -46,8 +46,8 @@ impl Model {
         Ok(())
     }
 
-    fn tag_folder(&mut self, user: usize, place: Option<&Place>, tag: Option<char>) -> Result<(), RejectionKind> {
-        let (place, _) = self.reach(user, place)?;
+    fn tag_folder(&mut self, user: usize, place: Option<&ModelPath>, tag: Option<char>) -> Result<(), RejectionKind> {
+        let (place, _) = self.resolve(user, place)?;
         if !self.is_directory(&place) || self.nodes[&place].implicit {
             return Err(RejectionKind::NotFound);
         }
@@ -57,8 +57,8 @@ impl Model {
         Ok(())
     }
 
-    fn delete_folder(&mut self, user: usize, place: Option<&Place>) -> Result<(), RejectionKind> {
-        let (place, _) = self.reach(user, place)?;
+    fn delete_folder(&mut self, user: usize, place: Option<&ModelPath>) -> Result<(), RejectionKind> {
+        let (place, _) = self.resolve(user, place)?;
         if !self.is_directory(&place) {
             return Err(RejectionKind::NotFound);
         }
@@ -66,7 +66,7 @@ impl Model {
             Err(RejectionKind::NotEmpty) => {}
             deleted => return deleted,
         }
-        self.unlocked(&place, user, None)?;
+        self.check_unlocked(&place, user, None)?;
         self.end_void_lock(&place);
         let node = self.nodes.get_mut(&place).expect("it is there");
         (node.implicit, node.folder) = (true, Default::default());
@@ -82,28 +82,29 @@ fn tags(tag: Option<char>) -> Vec<NamedText> {
     tag.map(|tag| NamedText { name: tag.to_string(), value: String::new() }).into_iter().collect()
 }
 
-impl Stage {
+impl Fixture {
     /// Raises the schema before the first step that needs it, so that a sequence runs under both schemas.
     pub(crate) fn prepare_schema(&mut self, step: &Step) {
         self.model.keeps_parents = step.keeps_parents && step.operation.is_some();
-        let is_needed = self.model.keeps_parents || matches!(step.act, acts::Act::Folder(_));
+        let is_needed = self.model.keeps_parents || matches!(step.act, actions::Action::Folder(_));
         if is_needed && query::schema(&self.store).expect("no fault in memory") < Some(Schema::SECOND) {
-            self.run(command::RaiseSchema { to: command::Raised(Schema::SECOND) }.into()).expect("it is the next one");
+            self.run(command::RaiseSchema { to: command::TargetSchema(Schema::SECOND) }.into())
+                .expect("it is the next one");
             self.model.has_second_schema = true;
         }
     }
 
-    pub(crate) fn cue_folder(&mut self, actor: usize, act: &FolderAct) -> (Command, Verdict) {
+    pub(crate) fn prepare_folder_command(&mut self, actor: usize, act: &FolderAction) -> (Command, ExpectedResult) {
         let user = user_id(actor);
         match act {
-            FolderAct::Put { owner, names, content_type, exists } => {
+            FolderAction::Put { owner, names, content_type, exists } => {
                 let place = (*owner, names.clone());
                 let verdict = self.model.put_folder(actor, &place, content_type, *exists);
                 let metadata = FolderMetadata { content_type: (*content_type).to_owned(), attributes: None };
                 let command = command::PutFolder { user, at: path_ref(*owner, names), metadata, exists: *exists };
                 (command.into(), verdict.map(|()| (Some(place), None)))
             }
-            FolderAct::Tag { target, tag } => {
+            FolderAction::Tag { target, tag } => {
                 // The command takes only paths. An unknown id becomes a path that no sequence creates.
                 let place = self.target(target).1.unwrap_or_else(|| (actor, vec!["absent".to_owned()]));
                 let verdict = self.model.tag_folder(actor, Some(&place), *tag);
@@ -111,9 +112,9 @@ impl Stage {
                 let command = command::SetVersion { user, at, folder: true, version: None, change };
                 (command.into(), verdict.map(|()| (None, None)))
             }
-            FolderAct::Delete { target } => {
+            FolderAction::Delete { target } => {
                 let (directory, place) = self.target(target);
-                let reached = self.model.reach(actor, place.as_ref()).ok();
+                let reached = self.model.resolve(actor, place.as_ref()).ok();
                 // The model has no bucket names, and a share publishes a top-level directory only if its name is free.
                 let found = reached.and_then(|(place, _)| {
                     let at = FileRef::Path(path_ref(place.0, &place.1));
@@ -134,7 +135,8 @@ impl Stage {
         }
     }
 
-    /// S3 lists the files and explicit directories of the model, and each directory is implicit or has the modelled metadata.
+    /// S3 lists the files and explicit directories of the model, and each directory is implicit or has the modelled
+    /// metadata.
     pub(crate) fn assert_objects_as_modelled(&self) {
         for user in 0..USERS {
             let mut keys = Vec::new();
@@ -153,7 +155,7 @@ impl Stage {
                 keys.extend(expected.map(|_| place.1.join("/") + "/"));
             }
             keys.sort_unstable();
-            let wanted = Wanted { limit: 1000, ..Wanted::default() };
+            let wanted = ObjectListQuery { limit: 1000, ..ObjectListQuery::default() };
             let page = query::objects(&self.store, user_id(user), &path_ref(user, &Vec::new()), &wanted);
             let page = page.expect("no fault in memory").expect("a root can be listed");
             assert_eq!(page.objects.into_iter().map(|object| object.key).collect::<Vec<_>>(), keys);
@@ -162,26 +164,26 @@ impl Stage {
 }
 
 /// One user fills and empties a few directories, which the general sequences rarely do.
-pub(crate) fn story() -> impl Strategy<Value = Vec<Step>> {
-    use acts::{Act, Condition, Copies, Target, Token};
-    let names = |most| proptest::collection::vec(prop_oneof![Just("a"), Just("b")].prop_map(str::to_owned), 1..=most);
-    let target = move |most| names(most).prop_map(|names| Target::Path { owner: 0, names });
+pub(crate) fn step_sequence() -> impl Strategy<Value = Vec<Step>> {
+    use actions::{Action, Condition, Copies, Target, Token};
+    let names = |max| proptest::collection::vec(prop_oneof![Just("a"), Just("b")].prop_map(str::to_owned), 1..=max);
+    let target = move |max| names(max).prop_map(|names| Target::Path { owner: 0, names });
     let act = prop_oneof![
-        4 => names(3).prop_map(|names| Act::Write { owner: 0, names, copies: Copies::Good }),
+        4 => names(3).prop_map(|names| Action::Write { owner: 0, names, copies: Copies::Good }),
         8 => (target(3), any::<bool>()).prop_map(|(target, recursive)| {
-            Act::Delete { target, recursive, token: Token::None, condition: Condition::None, permanently: false }
+            Action::Delete { target, recursive, token: Token::None, condition: Condition::None, permanently: false }
         }),
-        2 => (target(3), names(3)).prop_map(|(target, names)| Act::Move { target, owner: 0, names, token: Token::None }),
-        1 => (0..1000_usize).prop_map(|seen| Act::Untrash { seen, names: None }),
-        1 => target(2).prop_map(|target| Act::Share { target, with: 1, permission: ringmaster_domain::Permission::Read }),
-        1 => target(2).prop_map(|target| Act::Retain { target, values: (Some(1), None, None) }),
+        2 => (target(3), names(3)).prop_map(|(target, names)| Action::Move { target, owner: 0, names, token: Token::None }),
+        1 => (0..1000_usize).prop_map(|seen| Action::RestoreTrashed { seen, names: None }),
+        1 => target(2).prop_map(|target| Action::Share { target, with: 1, permission: ringmaster_domain::Permission::Read }),
+        1 => target(2).prop_map(|target| Action::SetRetention { target, values: (Some(1), None, None) }),
         3 => (names(2), any::<Option<bool>>())
-            .prop_map(|(names, exists)| Act::Folder(FolderAct::Put { owner: 0, names, content_type: "a/b", exists })),
-        1 => target(2).prop_map(|target| Act::Folder(FolderAct::Tag { target, tag: Some('t') })),
-        4 => target(2).prop_map(|target| Act::Folder(FolderAct::Delete { target })),
+            .prop_map(|(names, exists)| Action::Folder(FolderAction::Put { owner: 0, names, content_type: "a/b", exists })),
+        1 => target(2).prop_map(|target| Action::Folder(FolderAction::Tag { target, tag: Some('t') })),
+        4 => target(2).prop_map(|target| Action::Folder(FolderAction::Delete { target })),
     ];
     proptest::collection::vec((act, any::<bool>()), 1..60).prop_map(|steps| {
-        let step = |(number, (act, keeps_parents)): (usize, (Act, bool))| Step {
+        let step = |(number, (act, keeps_parents)): (usize, (Action, bool))| Step {
             user: 0,
             act,
             operation: Some((2 * number, 0)),

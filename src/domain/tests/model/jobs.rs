@@ -3,15 +3,15 @@
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::{Command, CommandResult, Epoch, ServerId, ServerUuid, command, query};
 
-use crate::model::acts::{Act, SERVERS};
-use crate::model::stage::{Stage, policy};
+use crate::model::actions::{Action, SERVERS};
+use crate::model::fixture::{Fixture, policy};
 
-impl Stage {
+impl Fixture {
     /// Runs an action of the leader or an operator. Most of these do not affect the model.
-    pub(crate) fn job(&mut self, act: &Act) {
+    pub(crate) fn job(&mut self, act: &Action) {
         match act {
-            Act::Wait { ms } => self.model.now += ms,
-            Act::Expire { limit } => {
+            Action::Wait { ms } => self.model.now += ms,
+            Action::Expire { limit } => {
                 while let Ok(Outcome::Progress { more: true, .. }) =
                     self.run(Command::Expire(command::Expire { limit: *limit }))
                 {}
@@ -19,20 +19,22 @@ impl Stage {
                 let now = self.model.now;
                 self.operations.retain(|_, (_, _, ends, _)| *ends > now);
             }
-            Act::Reap { limit } => _ = self.run(Command::Reap(command::Reap { limit: *limit, ..Default::default() })),
-            Act::Pin { sent } => self.pin(*sent),
-            Act::Server { name } => _ = self.server(*name),
-            Act::Down { name } => {
+            Action::Reap { limit } => {
+                _ = self.run(Command::Reap(command::Reap { limit: *limit, ..Default::default() }))
+            }
+            Action::Pin { sent } => self.pin(*sent),
+            Action::Server { name } => _ = self.server(*name),
+            Action::Down { name } => {
                 if let Some((server_id, epoch)) = self.find(*name) {
                     _ = self.run(Command::ServerDown(command::ServerDown { server_id, epoch, incarnation: None }));
                 }
             }
-            Act::Full { name, full } => {
+            Action::Full { name, full } => {
                 if let Some((server_id, epoch)) = self.find(*name) {
                     _ = self.run(Command::ServerFull(command::ServerFull { server_id, epoch, full: *full }));
                 }
             }
-            Act::Copies { copies } => {
+            Action::Copies { copies } => {
                 if self.run(Command::SetPolicy(command::SetPolicy(policy(*copies)))).is_ok() {
                     self.copies = *copies;
                 }

@@ -4,50 +4,51 @@ use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{Command, RejectionKind, command, query};
 
-use crate::model::acts::{Said, Step};
-use crate::model::reference::{IfMatch, Model, Place, Proof};
-use crate::model::stage::{Stage, Verdict, path, user_id, username};
+use crate::model::actions::{PropertyChange, Step};
+use crate::model::fixture::{ExpectedResult, Fixture, path, user_id, username};
+use crate::model::reference::{IfMatch, Model, ModelPath, Proof};
 
 /// Maximum total size of one entry's property names and values.
 const MAX_BYTES: usize = 64 * 1024;
 
-impl Said {
+impl PropertyChange {
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (String, String)> {
         self.set.iter().map(|(name, length)| (name.to_string(), "v".repeat(*length)))
     }
 }
 
 impl Model {
-    fn say(
+    fn set_properties(
         &mut self,
         user: usize,
-        place: Option<&Place>,
-        said: &Said,
+        place: Option<&ModelPath>,
+        change: &PropertyChange,
         proof: Proof,
         condition: IfMatch,
     ) -> Result<(), RejectionKind> {
         let place = place.filter(|place| self.nodes.contains_key(place)).ok_or(RejectionKind::NotFound)?.clone();
         let access = self.access(user, &place).ok_or(RejectionKind::NotFound)?;
-        if access < ringmaster_domain::response::Access::Write {
+        if access < ringmaster_domain::response::AccessLevel::Write {
             return Err(RejectionKind::Forbidden);
         }
-        let mut names: Vec<char> = said.set.iter().map(|(name, _)| *name).chain(said.remove.iter().copied()).collect();
+        let mut names: Vec<char> =
+            change.set.iter().map(|(name, _)| *name).chain(change.remove.iter().copied()).collect();
         let all = names.len();
         names.sort_unstable();
         names.dedup();
-        let bytes: usize = said.pairs().map(|(name, value)| name.len() + value.len()).sum();
+        let bytes: usize = change.pairs().map(|(name, value)| name.len() + value.len()).sum();
         if all == 0 || names.len() < all || bytes > MAX_BYTES {
             return Err(RejectionKind::InvalidRequest);
         }
-        self.unlocked(&place, user, proof)?;
+        self.check_unlocked(&place, user, proof)?;
         if condition == Some(false) {
             return Err(RejectionKind::VersionConflict);
         }
         let mut properties = self.nodes[&place].properties.clone();
-        for name in &said.remove {
+        for name in &change.remove {
             properties.remove(&name.to_string());
         }
-        properties.extend(said.pairs());
+        properties.extend(change.pairs());
         if properties.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_BYTES {
             return Err(RejectionKind::InvalidRequest);
         }
@@ -58,18 +59,18 @@ impl Model {
     }
 }
 
-impl Stage {
-    pub(crate) fn cue_properties(
+impl Fixture {
+    pub(crate) fn prepare_properties_command(
         &mut self,
         step: &Step,
-        (file, place): (FileRef, Option<Place>),
-        said: &Said,
-    ) -> (Command, Verdict) {
-        let (lock, proof) = self.token(&said.token);
-        let (precondition, matches) = self.condition(said.condition, place.as_ref());
-        let verdict = self.model.say(step.user, place.as_ref(), said, proof, matches);
-        let set = said.pairs().map(|(name, value)| Property { name, value }).collect();
-        let remove = said.remove.iter().map(char::to_string).collect();
+        (file, place): (FileRef, Option<ModelPath>),
+        change: &PropertyChange,
+    ) -> (Command, ExpectedResult) {
+        let (lock, proof) = self.token(&change.token);
+        let (precondition, matches) = self.condition(change.condition, place.as_ref());
+        let verdict = self.model.set_properties(step.user, place.as_ref(), change, proof, matches);
+        let set = change.pairs().map(|(name, value)| Property { name, value }).collect();
+        let remove = change.remove.iter().map(char::to_string).collect();
         let command = command::SetProperties { user: user_id(step.user), file, set, remove, precondition, lock };
         (command.into(), verdict.map(|()| (None, None)))
     }

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use ringmaster_domain::response::Access;
+use ringmaster_domain::response::AccessLevel;
 use ringmaster_domain::{Permission, RejectionKind};
 
-use crate::model::acts::{Names, Values};
-use crate::model::parts::InParts;
-use crate::model::uploads::Sent;
+use crate::model::actions::{PathNames, RetentionValues};
+use crate::model::parts::ModelMultipartUpload;
+use crate::model::uploads::ModelUpload;
 
 /// The tree's owner, and the path components from its root.
-pub(crate) type Place = (usize, Names);
+pub(crate) type ModelPath = (usize, PathNames);
 
 #[derive(Clone, Debug)]
 pub(crate) struct HeldLock {
@@ -35,7 +35,7 @@ pub(crate) struct Node {
     /// The content and expiry time of each old version.
     pub(crate) old: BTreeMap<u64, (u64, u64)>,
     /// A directory's own retention settings.
-    pub(crate) retention: Values,
+    pub(crate) retention: RetentionValues,
     pub(crate) properties: BTreeMap<String, String>,
     /// Whether the directory was created only as a parent of other entries.
     pub(crate) implicit: bool,
@@ -47,15 +47,15 @@ pub(crate) struct Node {
 
 /// A deleted entry with its subtree.
 #[derive(Clone, Debug)]
-pub(crate) struct Trashed {
-    pub(crate) place: Place,
+pub(crate) struct TrashedTree {
+    pub(crate) place: ModelPath,
     /// The first node is the deleted entry itself.
-    pub(crate) nodes: Vec<(Place, Node)>,
-    pub(crate) ends: u64,
+    pub(crate) nodes: Vec<(ModelPath, Node)>,
+    pub(crate) expires_at: u64,
 }
 
 /// The default retention of versions and trash, which a directory can override.
-pub(crate) const KEEP: u32 = 2;
+pub(crate) const VERSIONS_KEEP: u32 = 2;
 pub(crate) const VERSIONS_MS: u64 = 20_000;
 pub(crate) const TRASH_MS: u64 = 15_000;
 
@@ -69,17 +69,17 @@ type Refused = RejectionKind;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
-    pub(crate) nodes: BTreeMap<Place, Node>,
-    pub(crate) trash: Vec<Trashed>,
+    pub(crate) nodes: BTreeMap<ModelPath, Node>,
+    pub(crate) trash: Vec<TrashedTree>,
     /// All uploads that were ever begun.
-    pub(crate) uploads: Vec<Sent>,
-    pub(crate) parts: Vec<InParts>,
+    pub(crate) uploads: Vec<ModelUpload>,
+    pub(crate) parts: Vec<ModelMultipartUpload>,
     pub(crate) fence: u64,
     pub(crate) now: u64,
     /// Maps (group, member) to whether the member is a manager.
     pub(crate) members: BTreeMap<(usize, usize), bool>,
     /// The fences of the lock tokens that the current step presents.
-    pub(crate) shown: Vec<u64>,
+    pub(crate) presented_fences: Vec<u64>,
     /// Whether the parents that the current step creates stay when they are emptied.
     pub(crate) keeps_parents: bool,
     pub(crate) has_second_schema: bool,
@@ -92,60 +92,60 @@ impl Model {
     }
 
     /// The highest access of `user` through grants on the path's prefixes whose lengths are in `lengths`.
-    fn granted(&self, user: usize, place: &Place, lengths: std::ops::Range<usize>) -> Option<Access> {
+    fn granted(&self, user: usize, place: &ModelPath, lengths: std::ops::Range<usize>) -> Option<AccessLevel> {
         if user == place.0 {
-            return Some(Access::Owner);
+            return Some(AccessLevel::Owner);
         }
         lengths
             .filter_map(|length| self.nodes.get(&(place.0, place.1[..length].to_vec())))
             .flat_map(|node| &node.grants)
             .filter(|(with, _)| **with == user || self.members.contains_key(&(**with, user)))
             .map(|(_, permission)| match permission {
-                Permission::Read => Access::Read,
-                Permission::Write => Access::Write,
+                Permission::Read => AccessLevel::Read,
+                Permission::Write => AccessLevel::Write,
             })
             .max()
     }
 
-    pub(crate) fn access(&self, user: usize, place: &Place) -> Option<Access> {
+    pub(crate) fn access(&self, user: usize, place: &ModelPath) -> Option<AccessLevel> {
         self.granted(user, place, 0..place.1.len() + 1)
     }
 
-    pub(crate) fn reach(&self, user: usize, place: Option<&Place>) -> Result<(Place, Access), Refused> {
+    pub(crate) fn resolve(&self, user: usize, place: Option<&ModelPath>) -> Result<(ModelPath, AccessLevel), Refused> {
         let place = place.filter(|place| self.nodes.contains_key(place)).ok_or(Refused::NotFound)?;
         Ok((place.clone(), self.access(user, place).ok_or(Refused::NotFound)?))
     }
 
     /// Checks that the path is free and that `user` may create an entry there.
-    pub(crate) fn free(&self, user: usize, place: &Place) -> Result<(), Refused> {
-        let there = |length: &usize| self.nodes.contains_key(&(place.0, place.1[..*length].to_vec()));
-        let length = (0..=place.1.len()).rev().find(there).expect("every tree has a root");
+    pub(crate) fn check_vacant(&self, user: usize, place: &ModelPath) -> Result<(), Refused> {
+        let exists = |length: &usize| self.nodes.contains_key(&(place.0, place.1[..*length].to_vec()));
+        let length = (0..=place.1.len()).rev().find(exists).expect("every tree has a root");
         let access = self.granted(user, place, 0..length + 1).ok_or(Refused::NotFound)?;
         let nearest = &self.nodes[&(place.0, place.1[..length].to_vec())];
         if length == place.1.len() || nearest.version.is_some() {
             return Err(Refused::AlreadyExists);
         }
-        if access < Access::Write { Err(Refused::Forbidden) } else { Ok(()) }
+        if access < AccessLevel::Write { Err(Refused::Forbidden) } else { Ok(()) }
     }
 
     /// Like `check_vacant`, but also checks the locks on the nearest existing directory.
-    pub(crate) fn may_put(&self, user: usize, place: &Place) -> Result<(), Refused> {
-        self.free(user, place)?;
-        let there = |length: &usize| self.nodes.contains_key(&(place.0, place.1[..*length].to_vec()));
-        let length = (0..place.1.len()).rev().find(there).expect("every tree has a root");
-        self.pass(self.over_names(&(place.0, place.1[..length].to_vec())), user, None)
+    pub(crate) fn may_put(&self, user: usize, place: &ModelPath) -> Result<(), Refused> {
+        self.check_vacant(user, place)?;
+        let exists = |length: &usize| self.nodes.contains_key(&(place.0, place.1[..*length].to_vec()));
+        let length = (0..place.1.len()).rev().find(exists).expect("every tree has a root");
+        self.check_locks(self.locks_on_children(&(place.0, place.1[..length].to_vec())), user, None)
     }
 
-    fn put(&mut self, place: &Place, node: Node) {
+    fn put(&mut self, place: &ModelPath, node: Node) {
         for length in 1..place.1.len() {
-            let made = Node { implicit: true, stays: self.keeps_parents, ..Node::default() };
-            self.nodes.entry((place.0, place.1[..length].to_vec())).or_insert(made);
+            let parent = Node { implicit: true, stays: self.keeps_parents, ..Node::default() };
+            self.nodes.entry((place.0, place.1[..length].to_vec())).or_insert(parent);
         }
         self.nodes.insert(place.clone(), node);
     }
 
     /// After a removal at `place`, removes the implicit ancestors that have become empty.
-    pub(crate) fn prune(&mut self, place: &Place) {
+    pub(crate) fn prune(&mut self, place: &ModelPath) {
         for length in (1..place.1.len()).rev() {
             let above = (place.0, place.1[..length].to_vec());
             let filled = self
@@ -161,8 +161,8 @@ impl Model {
         }
     }
 
-    pub(crate) fn mkdir(&mut self, user: usize, place: &Place) -> Result<Place, Refused> {
-        let may = self.access(user, place) >= Some(Access::Write);
+    pub(crate) fn mkdir(&mut self, user: usize, place: &ModelPath) -> Result<ModelPath, Refused> {
+        let may = self.access(user, place) >= Some(AccessLevel::Write);
         match self.nodes.get_mut(place).filter(|node| node.implicit && may) {
             Some(node) => {
                 node.implicit = false;
@@ -172,15 +172,20 @@ impl Model {
         }
     }
 
-    pub(crate) fn create(&mut self, user: usize, place: &Place, content: Option<u64>) -> Result<Place, Refused> {
+    pub(crate) fn create(
+        &mut self,
+        user: usize,
+        place: &ModelPath,
+        content: Option<u64>,
+    ) -> Result<ModelPath, Refused> {
         self.may_put(user, place)?;
         self.put(place, Node { version: content.map(|_| 1), content: content.unwrap_or(0), ..Node::default() });
         Ok(place.clone())
     }
 
     /// The retention values that apply to a file, or to a directory and its contents.
-    fn retained(&self, place: &Place) -> (u32, u64, u64) {
-        let (mut keep, mut versions_ms, mut trash_ms) = (KEEP, VERSIONS_MS, TRASH_MS);
+    fn effective_retention(&self, place: &ModelPath) -> (u32, u64, u64) {
+        let (mut keep, mut versions_ms, mut trash_ms) = (VERSIONS_KEEP, VERSIONS_MS, TRASH_MS);
         for length in 0..=place.1.len() {
             let own = self.nodes[&(place.0, place.1[..length].to_vec())].retention;
             keep = own.0.unwrap_or(keep);
@@ -190,7 +195,12 @@ impl Model {
         (keep, versions_ms, trash_ms)
     }
 
-    pub(crate) fn retain(&mut self, user: usize, place: Option<&Place>, values: Values) -> Result<(), Refused> {
+    pub(crate) fn set_retention(
+        &mut self,
+        user: usize,
+        place: Option<&ModelPath>,
+        values: RetentionValues,
+    ) -> Result<(), Refused> {
         let place = self.owned(user, place)?;
         let node = self.nodes.get_mut(&place).expect("it was reached");
         if node.version.is_some() {
@@ -202,14 +212,14 @@ impl Model {
     }
 
     /// Gives a file a new version.
-    pub(crate) fn supersede(&mut self, place: &Place, content: u64) {
-        let (keep, versions_ms, _) = self.retained(place);
-        let ends = self.now + versions_ms;
+    pub(crate) fn supersede(&mut self, place: &ModelPath, content: u64) {
+        let (keep, versions_ms, _) = self.effective_retention(place);
+        let expires_at = self.now + versions_ms;
         self.end_void_lock(place);
         let node = self.nodes.get_mut(place).expect("it may be updated");
         let version = node.version.expect("it is a file");
         if versions_ms > 0 {
-            node.old.insert(version, (node.content, ends));
+            node.old.insert(version, (node.content, expires_at));
         }
         while node.old.len() > keep as usize {
             node.old.pop_first();
@@ -218,7 +228,7 @@ impl Model {
     }
 
     /// The content of the version that is `by` versions older than the current one.
-    pub(crate) fn back(&self, place: &Place, by: u64) -> Result<u64, Refused> {
+    pub(crate) fn older_content(&self, place: &ModelPath, by: u64) -> Result<u64, Refused> {
         let node = &self.nodes[place];
         let version = node.version.expect("it is a file");
         match version.checked_sub(by) {
@@ -228,8 +238,8 @@ impl Model {
         }
     }
 
-    pub(crate) fn copy(&mut self, user: usize, from: Option<&Place>, to: &Place) -> Result<Place, Refused> {
-        let (from, _) = self.reach(user, from)?;
+    pub(crate) fn copy(&mut self, user: usize, from: Option<&ModelPath>, to: &ModelPath) -> Result<ModelPath, Refused> {
+        let (from, _) = self.resolve(user, from)?;
         let node = &self.nodes[&from];
         if node.version.is_none() {
             return Err(Refused::InvalidRequest);
@@ -242,11 +252,16 @@ impl Model {
 
     /// The position in `trash` of the user's entry with this id.
     fn trashed(&self, user: usize, id: u64) -> Option<usize> {
-        let ours = |trashed: &Trashed| trashed.place.0 == user && trashed.nodes[0].1.id == Some(id);
+        let ours = |trashed: &TrashedTree| trashed.place.0 == user && trashed.nodes[0].1.id == Some(id);
         self.trash.iter().position(ours)
     }
 
-    pub(crate) fn untrash(&mut self, user: usize, id: u64, names: Option<&Names>) -> Result<Place, Refused> {
+    pub(crate) fn restore_trashed(
+        &mut self,
+        user: usize,
+        id: u64,
+        names: Option<&PathNames>,
+    ) -> Result<ModelPath, Refused> {
         let at = self.trashed(user, id).ok_or(Refused::NotFound)?;
         let to = match names {
             Some(names) => (user, names.clone()),
@@ -261,7 +276,7 @@ impl Model {
         Ok(to)
     }
 
-    pub(crate) fn empty(&mut self, user: usize, id: Option<u64>) -> Result<(), Refused> {
+    pub(crate) fn empty_trash(&mut self, user: usize, id: Option<u64>) -> Result<(), Refused> {
         match id {
             Some(id) => drop(self.trash.remove(self.trashed(user, id).ok_or(Refused::NotFound)?)),
             None => self.trash.retain(|trashed| trashed.place.0 != user),
@@ -269,50 +284,50 @@ impl Model {
         Ok(())
     }
 
-    pub(crate) fn below(&self, place: &Place) -> Vec<Place> {
+    pub(crate) fn below(&self, place: &ModelPath) -> Vec<ModelPath> {
         let below =
-            |other: &&Place| other.0 == place.0 && other.1.len() > place.1.len() && other.1.starts_with(&place.1);
+            |other: &&ModelPath| other.0 == place.0 && other.1.len() > place.1.len() && other.1.starts_with(&place.1);
         self.nodes.keys().filter(below).cloned().collect()
     }
 
     pub(crate) fn may_update(
         &self,
         user: usize,
-        place: Option<&Place>,
+        place: Option<&ModelPath>,
         proof: Proof,
         condition: IfMatch,
-    ) -> Result<Place, Refused> {
-        let (place, access) = self.reach(user, place)?;
+    ) -> Result<ModelPath, Refused> {
+        let (place, access) = self.resolve(user, place)?;
         let node = &self.nodes[&place];
         if node.version.is_none() {
             return Err(Refused::InvalidRequest);
         }
-        if access < Access::Write {
+        if access < AccessLevel::Write {
             return Err(Refused::Forbidden);
         }
-        self.unlocked(&place, user, proof)?;
+        self.check_unlocked(&place, user, proof)?;
         if condition == Some(false) { Err(Refused::VersionConflict) } else { Ok(place) }
     }
 
     pub(crate) fn relocate(
         &mut self,
         user: usize,
-        from: Option<&Place>,
-        to: &Place,
+        from: Option<&ModelPath>,
+        to: &ModelPath,
         proof: Proof,
-    ) -> Result<Place, Refused> {
-        let (from, _) = self.reach(user, from)?;
+    ) -> Result<ModelPath, Refused> {
+        let (from, _) = self.resolve(user, from)?;
         if from.1.is_empty() {
             return Err(Refused::InvalidRequest);
         }
-        if self.granted(user, &from, 0..from.1.len()) < Some(Access::Write) {
+        if self.granted(user, &from, 0..from.1.len()) < Some(AccessLevel::Write) {
             return Err(Refused::Forbidden);
         }
         self.may_put(user, to)?;
         if from.0 != to.0 || to.1.starts_with(&from.1) {
             return Err(Refused::InvalidRequest);
         }
-        self.leave_place(&from, user, proof)?;
+        self.release_for_removal(&from, user, proof)?;
         for (mut place, node) in self.take(&from) {
             place.1.splice(..from.1.len(), to.1.iter().cloned());
             self.put(&place, node);
@@ -323,8 +338,8 @@ impl Model {
     }
 
     /// Removes and returns the subtree at `place`.
-    fn take(&mut self, place: &Place) -> Vec<(Place, Node)> {
-        let gone = |other: &Place| other.0 == place.0 && other.1.starts_with(&place.1);
+    fn take(&mut self, place: &ModelPath) -> Vec<(ModelPath, Node)> {
+        let gone = |other: &ModelPath| other.0 == place.0 && other.1.starts_with(&place.1);
         let places: Vec<_> = self.nodes.keys().filter(|other| gone(other)).cloned().collect();
         places.into_iter().filter_map(|place| self.nodes.remove_entry(&place)).collect()
     }
@@ -332,20 +347,20 @@ impl Model {
     pub(crate) fn delete(
         &mut self,
         user: usize,
-        place: Option<&Place>,
+        place: Option<&ModelPath>,
         recursive: bool,
         proof: Proof,
         condition: IfMatch,
         permanently: bool,
     ) -> Result<(), Refused> {
-        let (place, access) = self.reach(user, place)?;
+        let (place, access) = self.resolve(user, place)?;
         if place.1.is_empty() {
             return Err(Refused::InvalidRequest);
         }
         let node = &self.nodes[&place];
-        let owner = access == Access::Owner;
+        let owner = access == AccessLevel::Owner;
         let above = self.granted(user, &place, 0..place.1.len());
-        if above < Some(Access::Write) || (!owner && !node.grants.is_empty()) {
+        if above < Some(AccessLevel::Write) || (!owner && !node.grants.is_empty()) {
             return Err(Refused::Forbidden);
         }
         if !self.below(&place).is_empty() {
@@ -357,30 +372,30 @@ impl Model {
             }
         }
         let before = self.clone();
-        self.leave_place(&place, user, proof)?;
+        self.release_for_removal(&place, user, proof)?;
         if condition == Some(false) {
             *self = before;
             return Err(Refused::VersionConflict);
         }
-        let (_, _, trash_ms) = self.retained(&place);
+        let (_, _, trash_ms) = self.effective_retention(&place);
         let nodes = self.take(&place);
         let empty = nodes.len() == 1 && nodes[0].1.version.is_none();
         if !permanently && !empty && trash_ms > 0 {
-            self.trash.push(Trashed { place: place.clone(), nodes, ends: self.now + trash_ms });
+            self.trash.push(TrashedTree { place: place.clone(), nodes, expires_at: self.now + trash_ms });
         }
         self.prune(&place);
         Ok(())
     }
 
-    fn owned(&self, user: usize, place: Option<&Place>) -> Result<Place, Refused> {
-        let (place, access) = self.reach(user, place)?;
-        if access == Access::Owner { Ok(place) } else { Err(Refused::Forbidden) }
+    fn owned(&self, user: usize, place: Option<&ModelPath>) -> Result<ModelPath, Refused> {
+        let (place, access) = self.resolve(user, place)?;
+        if access == AccessLevel::Owner { Ok(place) } else { Err(Refused::Forbidden) }
     }
 
     pub(crate) fn share(
         &mut self,
         user: usize,
-        place: Option<&Place>,
+        place: Option<&ModelPath>,
         with: usize,
         permission: Permission,
     ) -> Result<(), Refused> {
@@ -394,7 +409,7 @@ impl Model {
         Ok(())
     }
 
-    pub(crate) fn unshare(&mut self, user: usize, place: Option<&Place>, with: usize) -> Result<(), Refused> {
+    pub(crate) fn unshare(&mut self, user: usize, place: Option<&ModelPath>, with: usize) -> Result<(), Refused> {
         let place = self.owned(user, place)?;
         let grants = &mut self.nodes.get_mut(&place).expect("it was reached").grants;
         grants.remove(&with).ok_or(Refused::NotFound)?;
@@ -410,7 +425,13 @@ impl Model {
         }
     }
 
-    pub(crate) fn join(&mut self, user: usize, group: usize, member: usize, manager: bool) -> Result<(), Refused> {
+    pub(crate) fn join_group(
+        &mut self,
+        user: usize,
+        group: usize,
+        member: usize,
+        manager: bool,
+    ) -> Result<(), Refused> {
         if !self.manages(user, group)? {
             return Err(Refused::Forbidden);
         }
@@ -418,7 +439,7 @@ impl Model {
         Ok(())
     }
 
-    pub(crate) fn part(&mut self, user: usize, group: usize, member: usize) -> Result<(), Refused> {
+    pub(crate) fn leave_group(&mut self, user: usize, group: usize, member: usize) -> Result<(), Refused> {
         if !self.manages(user, group)? && user != member {
             return Err(Refused::Forbidden);
         }
@@ -426,8 +447,8 @@ impl Model {
         Ok(())
     }
 
-    pub(crate) fn leave(&mut self, user: usize, place: Option<&Place>) -> Result<(), Refused> {
-        let (place, _) = self.reach(user, place)?;
+    pub(crate) fn leave_share(&mut self, user: usize, place: Option<&ModelPath>) -> Result<(), Refused> {
+        let (place, _) = self.resolve(user, place)?;
         let grants = &mut self.nodes.get_mut(&place).expect("it was reached").grants;
         grants.remove(&user).ok_or(Refused::NotFound)?;
         self.end_void_lock(&place);
@@ -439,13 +460,13 @@ impl Model {
         let trashed = self.trash.iter_mut().flat_map(|trashed| trashed.nodes.iter_mut().map(|(_, node)| node));
         for node in self.nodes.values_mut().chain(trashed) {
             node.lock = node.lock.take().filter(|lock| lock.deadline > now);
-            node.old.retain(|_, (_, ends)| *ends > now);
+            node.old.retain(|_, (_, expires_at)| *expires_at > now);
         }
-        self.trash.retain(|trashed| trashed.ends > now);
+        self.trash.retain(|trashed| trashed.expires_at > now);
         self.end_uploads();
     }
 
-    pub(crate) fn by_id(&self, id: u64) -> Option<&Place> {
+    pub(crate) fn by_id(&self, id: u64) -> Option<&ModelPath> {
         self.nodes.iter().find(|(_, node)| node.id == Some(id)).map(|(place, _)| place)
     }
 }

@@ -1,46 +1,46 @@
 //! Multi-extent uploads: their model, and the commands for their actions.
 
-use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, Purpose};
+use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, UploadPurpose};
 use ringmaster_domain::{Command, ContentId, RejectionKind, command, query};
 
-use crate::model::acts::{Aim, Copies};
-use crate::model::reference::{Model, Place, Proof};
-use crate::model::stage::{Stage, Verdict, path_ref, user_id};
+use crate::model::actions::{Copies, UploadTarget};
+use crate::model::fixture::{ExpectedResult, Fixture, path_ref, user_id};
+use crate::model::reference::{Model, ModelPath, Proof};
 
 /// An upload expires after this time without new data.
 const IDLE_MS: u64 = 8000;
 /// Above all blob ids, which single-extent contents use as their ids.
-const FIRST: u128 = 1 << 100;
+const FIRST_ID: u128 = 1 << 100;
 
 /// An open or closed upload in the model.
 #[derive(Clone, Debug)]
-pub(crate) struct Sent {
+pub(crate) struct ModelUpload {
     pub(crate) user: usize,
     pub(crate) extents: Vec<u64>,
     pub(crate) tail: u64,
-    pub(crate) ends: u64,
-    pub(crate) over: bool,
-    aim: Goal,
+    pub(crate) expires_at: u64,
+    pub(crate) is_closed: bool,
+    aim: ModelTarget,
     /// The original purpose, for a retry of `BeginUpload`.
-    begun: Purpose,
+    begun: UploadPurpose,
     /// The last addition, for a retry.
     last: Option<command::AddExtents>,
 }
 
 /// The file that an upload creates or updates.
 #[derive(Clone, Debug)]
-pub(crate) enum Goal {
-    Write(Place),
+pub(crate) enum ModelTarget {
+    Write(ModelPath),
     /// A file that is given by id is followed through moves. The last field is the id and version from `If-Match`,
     /// which are checked when the upload finishes.
-    Update(Option<u64>, Option<Place>, Proof, Option<(u64, u64)>),
+    Update(Option<u64>, Option<ModelPath>, Proof, Option<(u64, u64)>),
 }
 
 pub(crate) fn id_of(number: usize) -> ContentId {
-    ContentId(FIRST + number as u128)
+    ContentId(FIRST_ID + number as u128)
 }
 
-impl Sent {
+impl ModelUpload {
     fn size(&self) -> u64 {
         self.extents.iter().sum()
     }
@@ -53,13 +53,13 @@ impl Sent {
     fn add(&mut self, extents: &[u64], tail: u64) -> bool {
         let ended = !self.size().is_multiple_of(64) || (self.size() == 0 && !self.extents.is_empty());
         let last = extents.len().saturating_sub(1);
-        let whole = extents.iter().enumerate().all(|(position, size)| {
-            let even = *size > 0 && size.is_multiple_of(64);
+        let well_formed = extents.iter().enumerate().all(|(position, size)| {
+            let aligned = *size > 0 && size.is_multiple_of(64);
             let alone = extents.len() == 1 && self.extents.is_empty() && tail == 0;
-            even || (position == last && tail == 0 && (*size > 0 || alone))
+            aligned || (position == last && tail == 0 && (*size > 0 || alone))
         });
-        let taken_in = extents.iter().sum::<u64>() + tail >= self.tail;
-        let fits = whole && taken_in && !ended;
+        let covers_tail = extents.iter().sum::<u64>() + tail >= self.tail;
+        let fits = well_formed && covers_tail && !ended;
         if fits {
             self.extents.extend(extents);
             self.tail = tail;
@@ -70,46 +70,46 @@ impl Sent {
 
 impl Model {
     /// Checks that `user` may finish an upload into this target.
-    pub(crate) fn may_become(&self, user: usize, goal: &Goal) -> Result<Place, RejectionKind> {
+    pub(crate) fn check_target(&self, user: usize, goal: &ModelTarget) -> Result<ModelPath, RejectionKind> {
         match goal {
-            Goal::Write(place) => self.may_put(user, place).map(|()| place.clone()),
-            Goal::Update(id, place, proof, named) => {
+            ModelTarget::Write(place) => self.may_put(user, place).map(|()| place.clone()),
+            ModelTarget::Update(id, place, proof, named) => {
                 let followed = id.and_then(|id| self.by_id(id).cloned());
                 let place = if id.is_some() { followed.as_ref() } else { place.as_ref() };
                 let node = place.and_then(|place| self.nodes.get(place));
-                let there = node.and_then(|node| Some((node.id?, node.version?)));
-                self.may_update(user, place, *proof, named.map(|named| there == Some(named)))
+                let current = node.and_then(|node| Some((node.id?, node.version?)));
+                self.may_update(user, place, *proof, named.map(|named| current == Some(named)))
             }
         }
     }
 
-    fn sending(&mut self, user: usize, number: usize) -> Result<&mut Sent, RejectionKind> {
-        let sent = self.uploads.get_mut(number).filter(|sent| !sent.over && sent.user == user);
-        sent.ok_or(RejectionKind::NotFound)
+    fn open_upload(&mut self, user: usize, number: usize) -> Result<&mut ModelUpload, RejectionKind> {
+        let upload = self.uploads.get_mut(number).filter(|upload| !upload.is_closed && upload.user == user);
+        upload.ok_or(RejectionKind::NotFound)
     }
 
     pub(crate) fn end_uploads(&mut self) {
-        for sent in self.uploads.iter_mut().filter(|sent| sent.ends <= self.now) {
-            sent.over = true;
+        for upload in self.uploads.iter_mut().filter(|upload| upload.expires_at <= self.now) {
+            upload.is_closed = true;
         }
-        for sent in self.parts.iter_mut().filter(|sent| sent.ends <= self.now) {
-            sent.over = true;
+        for upload in self.parts.iter_mut().filter(|upload| upload.expires_at <= self.now) {
+            upload.is_closed = true;
         }
     }
 }
 
-impl Stage {
+impl Fixture {
     /// The index of one of the uploads that were ever begun, or an unused index if there are none.
-    fn sent(&self, pick: usize) -> usize {
+    fn upload_index(&self, pick: usize) -> usize {
         pick % self.model.uploads.len().max(1)
     }
 
-    pub(crate) fn aim(&self, aim: &Aim) -> (Purpose, Goal) {
+    pub(crate) fn aim(&self, aim: &UploadTarget) -> (UploadPurpose, ModelTarget) {
         match aim {
-            Aim::Write { owner, names } => {
-                (Purpose::write(path_ref(*owner, names)), Goal::Write((*owner, names.clone())))
+            UploadTarget::Write { owner, names } => {
+                (UploadPurpose::write(path_ref(*owner, names)), ModelTarget::Write((*owner, names.clone())))
             }
-            Aim::Update { target, token, condition } => {
+            UploadTarget::Update { target, token, condition } => {
                 let (file, place) = self.target(target);
                 let (lock, proof) = self.token(token);
                 let (precondition, _) = self.condition(*condition, place.as_ref());
@@ -119,7 +119,7 @@ impl Stage {
                     FileRef::Id(id) => Some(id.0),
                     FileRef::Path(_) => None,
                 };
-                (Purpose::Update { file, precondition, lock }, Goal::Update(id, place, proof, named))
+                (UploadPurpose::Update { file, precondition, lock }, ModelTarget::Update(id, place, proof, named))
             }
         }
     }
@@ -129,20 +129,29 @@ impl Stage {
         self.log.len().to_be_bytes().to_vec()
     }
 
-    pub(crate) fn begin(&mut self, user: usize, aim: &Aim) -> (Command, Verdict) {
+    pub(crate) fn begin(&mut self, user: usize, aim: &UploadTarget) -> (Command, ExpectedResult) {
         let (purpose, goal) = self.aim(aim);
         let upload_id = id_of(self.model.uploads.len());
-        let verdict = self.model.may_become(user, &goal).map(|_| (None, None));
+        let verdict = self.model.check_target(user, &goal).map(|_| (None, None));
         if verdict.is_ok() {
-            let ends = self.model.now + IDLE_MS;
+            let expires_at = self.model.now + IDLE_MS;
             let begun = purpose.clone();
-            let sent = Sent { user, extents: Vec::new(), tail: 0, ends, over: false, aim: goal, begun, last: None };
-            self.model.uploads.push(sent);
+            let upload = ModelUpload {
+                user,
+                extents: Vec::new(),
+                tail: 0,
+                expires_at,
+                is_closed: false,
+                aim: goal,
+                begun,
+                last: None,
+            };
+            self.model.uploads.push(upload);
         }
         (self.begin_command(user, upload_id, purpose).into(), verdict)
     }
 
-    fn begin_command(&self, user: usize, upload_id: ContentId, purpose: Purpose) -> command::BeginUpload {
+    fn begin_command(&self, user: usize, upload_id: ContentId, purpose: UploadPurpose) -> command::BeginUpload {
         command::BeginUpload {
             user: user_id(user),
             upload_id,
@@ -156,11 +165,11 @@ impl Stage {
     }
 
     /// Retries `BeginUpload`. The upload's user gets its current offset, and other users cannot reuse the id.
-    pub(crate) fn begin_again(&self, user: usize, pick: usize) -> Option<(Command, Verdict)> {
-        let number = self.sent(pick);
-        let sent = self.model.uploads.get(number).filter(|sent| !sent.over)?;
-        let verdict = if sent.user == user { Ok((None, None)) } else { Err(RejectionKind::AlreadyExists) };
-        Some((self.begin_command(user, id_of(number), sent.begun.clone()).into(), verdict))
+    pub(crate) fn begin_again(&self, user: usize, pick: usize) -> Option<(Command, ExpectedResult)> {
+        let number = self.upload_index(pick);
+        let upload = self.model.uploads.get(number).filter(|upload| !upload.is_closed)?;
+        let verdict = if upload.user == user { Ok((None, None)) } else { Err(RejectionKind::AlreadyExists) };
+        Some((self.begin_command(user, id_of(number), upload.begun.clone()).into(), verdict))
     }
 
     pub(crate) fn add(
@@ -170,8 +179,8 @@ impl Stage {
         (sizes, tail): (&[u64], u64),
         right: bool,
         copies: Copies,
-    ) -> Option<(Command, Verdict)> {
-        let number = self.sent(pick);
+    ) -> Option<(Command, ExpectedResult)> {
+        let number = self.upload_index(pick);
         let mut good = true;
         let mut extents = Vec::new();
         for (position, size) in sizes.iter().enumerate() {
@@ -180,7 +189,7 @@ impl Stage {
             good &= fine;
             extents.push(NewExtent { blob_id, size: *size, sha256, receipts });
         }
-        let known = self.model.uploads.get(number).map_or((0, 0), |sent| (sent.size(), sent.tail));
+        let known = self.model.uploads.get(number).map_or((0, 0), |upload| (upload.size(), upload.tail));
         if (sizes.is_empty() && tail == 0) || (known == (0, 0) && !right) {
             return None;
         }
@@ -198,38 +207,39 @@ impl Stage {
             tail: tail_bytes,
             length: None,
         };
-        let uneven = |size: &u64| !size.is_multiple_of(64) || *size == 0;
+        let unaligned = |size: &u64| !size.is_multiple_of(64) || *size == 0;
         let last = sizes.len().saturating_sub(1);
         // The command's own shape is validated before its offset.
-        let shaped = sizes.iter().enumerate().all(|(position, size)| !uneven(size) || (position == last && tail == 0));
-        let ends = self.model.now + IDLE_MS;
-        let verdict = self.model.sending(user, number).and_then(|sent| {
-            if !shaped {
+        let well_formed =
+            sizes.iter().enumerate().all(|(position, size)| !unaligned(size) || (position == last && tail == 0));
+        let expires_at = self.model.now + IDLE_MS;
+        let verdict = self.model.open_upload(user, number).and_then(|upload| {
+            if !well_formed {
                 return Err(RejectionKind::InvalidRequest);
             }
             if !right {
                 return Err(RejectionKind::VersionConflict);
             }
-            let mut longer = sent.clone();
+            let mut longer = upload.clone();
             if !longer.add(sizes, tail) {
                 return Err(RejectionKind::InvalidRequest);
             }
             if !good {
                 return Err(RejectionKind::StaleReceipt);
             }
-            longer.ends = ends;
+            longer.expires_at = expires_at;
             longer.last = Some(command.clone());
-            *sent = longer;
+            *upload = longer;
             Ok((None, None))
         });
         Some((command.into(), verdict))
     }
 
     /// Retries the last addition, which has already been applied.
-    pub(crate) fn add_again(&mut self, user: usize, pick: usize) -> Option<(Command, Verdict)> {
-        let number = self.sent(pick);
+    pub(crate) fn add_again(&mut self, user: usize, pick: usize) -> Option<(Command, ExpectedResult)> {
+        let number = self.upload_index(pick);
         let last = self.model.uploads.get(number)?.last.clone()?;
-        let verdict = self.model.sending(user, number).map(|_| (None, None));
+        let verdict = self.model.open_upload(user, number).map(|_| (None, None));
         Some((command::AddExtents { user: user_id(user), ..last }.into(), verdict))
     }
 
@@ -237,13 +247,13 @@ impl Stage {
         &mut self,
         user: usize,
         pick: usize,
-        aim: Option<&Aim>,
-        (looked, sized): (bool, bool),
-    ) -> (Command, Verdict) {
-        let number = self.sent(pick);
+        aim: Option<&UploadTarget>,
+        (losses_current, size_matches): (bool, bool),
+    ) -> (Command, ExpectedResult) {
+        let number = self.upload_index(pick);
         let (purpose, goal) = aim.map(|aim| self.aim(aim)).unzip();
-        let losses = query::losses(&self.store).expect("no fault in memory") + u64::from(!looked);
-        let size = self.model.uploads.get(number).map_or(0, Sent::size) + u64::from(!sized);
+        let losses = query::losses(&self.store).expect("no fault in memory") + u64::from(!losses_current);
+        let size = self.model.uploads.get(number).map_or(0, ModelUpload::size) + u64::from(!size_matches);
         let command = command::FinishUpload {
             user: user_id(user),
             upload_id: id_of(number),
@@ -253,59 +263,60 @@ impl Stage {
             purpose,
             attributes: None,
         };
-        let verdict = self.model.sending(user, number).map(|sent| sent.clone()).and_then(|sent| {
-            if sent.extents.is_empty() || sent.tail > 0 || !sized {
+        let verdict = self.model.open_upload(user, number).map(|upload| upload.clone()).and_then(|upload| {
+            if upload.extents.is_empty() || upload.tail > 0 || !size_matches {
                 return Err(RejectionKind::VersionConflict);
             }
-            if !looked {
+            if !losses_current {
                 return Err(RejectionKind::StaleReceipt);
             }
-            let goal = goal.unwrap_or(sent.aim);
-            let place = self.model.may_become(user, &goal)?;
+            let goal = goal.unwrap_or(upload.aim);
+            let place = self.model.check_target(user, &goal)?;
             match goal {
-                Goal::Write(_) => drop(self.model.create(user, &place, Some(size))?),
-                Goal::Update(..) => self.model.supersede(&place, size),
+                ModelTarget::Write(_) => drop(self.model.create(user, &place, Some(size))?),
+                ModelTarget::Update(..) => self.model.supersede(&place, size),
             }
-            self.model.uploads[number].over = true;
+            self.model.uploads[number].is_closed = true;
             Ok((Some(place), None))
         });
         (command.into(), verdict)
     }
 
-    pub(crate) fn give_up(&mut self, user: usize, pick: usize) -> (Command, Verdict) {
-        let number = self.sent(pick);
-        if let Ok(sent) = self.model.sending(user, number) {
-            sent.over = true;
+    pub(crate) fn abort(&mut self, user: usize, pick: usize) -> (Command, ExpectedResult) {
+        let number = self.upload_index(pick);
+        if let Ok(upload) = self.model.open_upload(user, number) {
+            upload.is_closed = true;
         }
         (command::EndUpload { user: user_id(user), upload_id: id_of(number) }.into(), Ok((None, None)))
     }
 
     /// Asserts that the reported offset of an upload matches the model.
-    pub(crate) fn assert_told(&self, upload_id: ContentId, offset: u64) {
+    pub(crate) fn assert_offset(&self, upload_id: ContentId, offset: u64) {
         if let Some(bytes) = self.bytes_in_parts(upload_id) {
             assert_eq!(offset, bytes, "{upload_id}");
             return;
         }
-        let number = usize::try_from(upload_id.0 - FIRST).expect("it was begun here");
+        let number = usize::try_from(upload_id.0 - FIRST_ID).expect("it was begun here");
         assert_eq!(offset, self.model.uploads[number].offset(), "upload {number}");
     }
 
     /// Pins the content of one of the uploads, and ignores a rejection.
     pub(crate) fn pin(&mut self, pick: usize) {
-        let content_id = id_of(self.sent(pick));
+        let content_id = id_of(self.upload_index(pick));
         self.run(command::PinContent { user: user_id(0), content_id, ttl_ms: IDLE_MS }.into()).ok();
     }
 
     /// Asserts that a user's list of uploads matches that user's open uploads in the model.
     pub(crate) fn assert_listed(&self, user: usize) {
         let page = query::uploads(&self.store, user_id(user), None, 1000).expect("no fault in memory");
-        let told = page.expect("an account").uploads;
-        let (parted, told): (Vec<_>, Vec<_>) = told.into_iter().partition(|told| told.upload.parts.is_some());
-        self.assert_parts_listed(user, &parted);
-        let told: Vec<_> = told.iter().map(|told| (told.upload_id, told.offset(), told.extents)).collect();
-        let own = self.model.uploads.iter().enumerate().filter(|(_, sent)| !sent.over && sent.user == user);
+        let listed = page.expect("an account").uploads;
+        let (multipart, listed): (Vec<_>, Vec<_>) =
+            listed.into_iter().partition(|listed| listed.upload.parts.is_some());
+        self.assert_parts_listed(user, &multipart);
+        let listed: Vec<_> = listed.iter().map(|listed| (listed.upload_id, listed.offset(), listed.extents)).collect();
+        let own = self.model.uploads.iter().enumerate().filter(|(_, upload)| !upload.is_closed && upload.user == user);
         let known: Vec<_> =
-            own.map(|(number, sent)| (id_of(number), sent.offset(), sent.extents.len() as u64)).collect();
-        assert_eq!(told, known, "of user {user}");
+            own.map(|(number, upload)| (id_of(number), upload.offset(), upload.extents.len() as u64)).collect();
+        assert_eq!(listed, known, "of user {user}");
     }
 }

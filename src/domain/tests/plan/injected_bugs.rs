@@ -15,8 +15,8 @@ fn no_epoch_check() {
 
 #[test]
 fn no_placement_rev_check() {
-    let complaint = "took effect on another state of its record";
-    expect_caught(InjectedBug::NoPlacementRevCheck, "plan::no_entry_of_the_log_breaks_a_promise", &[complaint]);
+    let message = "took effect on another state of its record";
+    expect_caught(InjectedBug::NoPlacementRevCheck, "plan::no_entry_of_the_log_breaks_a_promise", &[message]);
 }
 
 #[test]

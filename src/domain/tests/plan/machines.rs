@@ -6,7 +6,7 @@ use ringmaster_domain::{BlobId, CopyId, Epoch, Incarnation, ServerId, ServerUuid
 
 /// A copy on a disk. A disk holds at most one copy of each blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub(crate) struct StoredCopy {
     pub(crate) copy_id: CopyId,
     pub(crate) good: bool,
     pub(crate) since: u64,
@@ -16,7 +16,7 @@ pub(crate) struct Stored {
 pub(crate) struct Disk {
     pub(crate) uuid: ServerUuid,
     pub(crate) last: Option<Incarnation>,
-    pub(crate) blobs: BTreeMap<BlobId, Stored>,
+    pub(crate) blobs: BTreeMap<BlobId, StoredCopy>,
 }
 
 #[derive(Clone, Debug)]
@@ -35,7 +35,7 @@ impl Machine {
     }
 
     /// Whether the machine is running as this server in this epoch.
-    pub(crate) fn answers(&self, id: ServerId, epoch: Epoch) -> bool {
+    pub(crate) fn serves_as(&self, id: ServerId, epoch: Epoch) -> bool {
         self.alive && self.admitted == Some((id, epoch))
     }
 
@@ -45,8 +45,8 @@ impl Machine {
 
     /// Stores a copy as a file server does, and returns its id. An existing copy is kept, unless it is damaged or
     /// listed for deletion.
-    pub(crate) fn take(&mut self, blob: BlobId, copy_id: CopyId, listed: &[CopyId], now: u64) -> CopyId {
-        let fresh = Stored { copy_id, good: true, since: now };
+    pub(crate) fn store_copy(&mut self, blob: BlobId, copy_id: CopyId, listed: &[CopyId], now: u64) -> CopyId {
+        let fresh = StoredCopy { copy_id, good: true, since: now };
         let stored = self.disk.blobs.entry(blob).or_insert(fresh);
         if !stored.good || listed.contains(&stored.copy_id) {
             *stored = fresh;
@@ -56,19 +56,19 @@ impl Machine {
 
     /// Deletes exactly this copy, and returns whether it existed.
     pub(crate) fn delete(&mut self, blob: BlobId, copy_id: CopyId) -> bool {
-        let there = self.disk.blobs.get(&blob).is_some_and(|stored| stored.copy_id == copy_id);
-        if there {
+        let exists = self.disk.blobs.get(&blob).is_some_and(|stored| stored.copy_id == copy_id);
+        if exists {
             self.disk.blobs.remove(&blob);
         }
-        there
+        exists
     }
 }
 
 /// A SplitMix64 generator, so that a test sequence is reproducible.
 #[derive(Clone, Debug)]
-pub(crate) struct Dice(pub(crate) u64);
+pub(crate) struct SeededRng(pub(crate) u64);
 
-impl Dice {
+impl SeededRng {
     pub(crate) fn roll(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

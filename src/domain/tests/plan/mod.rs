@@ -2,8 +2,8 @@
 //! any of its steps may fail. The guarantees of `domain::plan` are checked after each log entry, and against the
 //! simulated disks once the faults stop.
 
-mod acts;
-mod calm;
+mod actions;
+mod convergence;
 mod injected_bugs;
 mod late;
 mod leader;
@@ -16,15 +16,15 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use ringmaster_domain::command;
 
-use acts::{Act, story};
-use machines::Dice;
+use actions::{Action, action_sequence};
+use machines::SeededRng;
 use ringmaster_domain::Command;
 use ringmaster_domain::rows::SweepKind;
 use sim::Sim;
 
-fn tell(story: &[Act]) -> Sim {
+fn run_actions(actions: &[Action]) -> Sim {
     let mut sim = Sim::new();
-    for act in story {
+    for act in actions {
         sim.act(act);
     }
     sim
@@ -39,7 +39,7 @@ fn config() -> ProptestConfig {
         config.cases =
             std::env::var("RINGMASTER_TEST_PLAN_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(40);
     }
-    if ringmaster_testkit::rerun::begin() {
+    if ringmaster_testkit::rerun::inject_from_env() {
         // Catching an injected bug must not depend on luck, and needs no shrinking.
         config.rng_seed = RngSeed::Fixed(1);
         config.cases = 150;
@@ -53,43 +53,43 @@ proptest! {
 
     /// Checks the ring, the valid copies and the recorded copies after every log entry.
     #[test]
-    fn no_entry_of_the_log_breaks_a_promise(story in story()) {
-        tell(&story);
+    fn no_entry_of_the_log_breaks_a_promise(actions in action_sequence()) {
+        run_actions(&actions);
     }
 
     /// Failed servers stay down. Every repairable extent is fully replicated, the others wait, and no orphans remain.
     #[test]
-    fn all_that_can_be_is_whole_when_trouble_ends(story in story(), seed in any::<u64>()) {
-        let mut sim = tell(&story);
-        let mut dice = Dice(seed);
-        sim.calm(&mut dice);
-        sim.assert_whole();
+    fn all_that_can_be_is_whole_when_trouble_ends(actions in action_sequence(), seed in any::<u64>()) {
+        let mut sim = run_actions(&actions);
+        let mut rng = SeededRng(seed);
+        sim.settle(&mut rng);
+        sim.assert_fully_replicated();
     }
 
     /// Failed servers return with their data, so files without a reachable copy become available again.
     #[test]
-    fn what_was_out_of_reach_comes_back_with_its_disk(story in story(), seed in any::<u64>()) {
-        let mut sim = tell(&story);
-        let mut dice = Dice(seed);
-        sim.calm(&mut dice);
+    fn unreachable_files_return_with_their_disks(actions in action_sequence(), seed in any::<u64>()) {
+        let mut sim = run_actions(&actions);
+        let mut rng = SeededRng(seed);
+        sim.settle(&mut rng);
         let before: Vec<_> = sim.files.iter().filter(|file| sim.entry(**file).is_some()).copied().collect();
-        sim.all_return();
-        sim.rounds(&mut dice);
-        sim.assert_whole();
+        sim.restart_all();
+        sim.run_rounds(&mut rng);
+        sim.assert_fully_replicated();
         prop_assert!(before.iter().all(|file| sim.entry(*file).is_some()));
     }
 
     /// With all servers up, a rebalance evens out the primaries and places backups on their primaries' successors.
     #[test]
-    fn a_walk_for_balance_leaves_a_level_ring(story in story(), seed in any::<u64>()) {
-        let mut sim = tell(&story);
-        let mut dice = Dice(seed);
-        sim.calm(&mut dice);
-        sim.all_return();
-        sim.rounds(&mut dice);
+    fn rebalance_leaves_a_balanced_ring(actions in action_sequence(), seed in any::<u64>()) {
+        let mut sim = run_actions(&actions);
+        let mut rng = SeededRng(seed);
+        sim.settle(&mut rng);
+        sim.restart_all();
+        sim.run_rounds(&mut rng);
         sim.propose(Command::StartSweep(command::StartSweep { kind: SweepKind::Balance })).expect("a walk may begin");
-        sim.rounds(&mut dice);
-        sim.assert_whole();
-        sim.assert_level();
+        sim.run_rounds(&mut rng);
+        sim.assert_fully_replicated();
+        sim.assert_balanced();
     }
 }

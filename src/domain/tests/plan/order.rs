@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use ringmaster_domain::plan::{Observed, OwedExtent, RoundPosition, Task, plan};
+use ringmaster_domain::plan::{LeaderObservations, MaintenanceTask, PendingExtent, RoundPosition, plan};
 use ringmaster_domain::rows::Extent;
 use ringmaster_domain::terms::{NewContent, Receipt};
 use ringmaster_domain::{
@@ -34,20 +34,25 @@ fn filled(copies: u64, files: &[(u64, u64)]) -> Sim {
         });
         let (size, sha256, receipts) = (*size, Sha256([1; 32]), receipts.collect());
         let content = NewContent { blob_id, size, sha256, content_type: String::new(), receipts, attributes: None };
-        let at = sim.new_place();
+        let at = sim.new_path();
         sim.propose(Command::Write(command::Write::new(ADA, at, content))).expect("there is room");
     }
     sim
 }
 
 /// The repairs that a complete round plans, grouped by window.
-fn round(sim: &Sim, room: usize) -> Vec<Vec<OwedExtent>> {
+fn round(sim: &Sim, capacity: usize) -> Vec<Vec<PendingExtent>> {
     let (mut position, mut windows) = (RoundPosition::default(), Vec::new());
     for _ in 0..1_000 {
-        let observed = Observed { now: ClusterTime(sim.now), round: position.clone(), room, ..Observed::default() };
+        let observed = LeaderObservations {
+            now: ClusterTime(sim.now),
+            round: position.clone(),
+            room: capacity,
+            ..LeaderObservations::default()
+        };
         let planned = plan(&sim.store, &observed).expect("no fault in memory");
-        let owed = |task| if let Task::Mend(owed) = task { Some(owed) } else { None };
-        windows.push(planned.tasks.into_iter().filter_map(owed).collect());
+        let pending = |task| if let MaintenanceTask::Mend(pending) = task { Some(pending) } else { None };
+        windows.push(planned.tasks.into_iter().filter_map(pending).collect());
         position = planned.round;
         if !planned.more {
             return windows;
@@ -70,7 +75,7 @@ proptest! {
     #[test]
     fn the_fewest_copies_come_first_and_then_the_smallest(
         files in proptest::collection::vec((0..SERVERS, 1..1_000_u64), 1..60),
-        room in 1..40_usize,
+        capacity in 1..40_usize,
     ) {
         let mut sim = filled(3, &files);
         for server_id in [ServerId(1), ServerId(2)] {
@@ -78,21 +83,21 @@ proptest! {
             sim.propose(command::ServerDown { server_id, epoch, incarnation }.into()).expect("it serves");
         }
         sim.now += 1_000;
-        let windows = round(&sim, room);
+        let windows = round(&sim, capacity);
         for window in &windows {
-            prop_assert!(window.is_sorted_by_key(|owed| (owed.counted, owed.size)), "{window:?}");
+            prop_assert!(window.is_sorted_by_key(|pending| (pending.counted, pending.size)), "{window:?}");
         }
         let mut met = BTreeSet::new();
-        let first: Vec<&OwedExtent> = windows.iter().flatten().filter(|owed| met.insert(owed.at)).collect();
-        prop_assert!(first.is_sorted_by_key(|owed| owed.counted), "{first:?}");
+        let first: Vec<&PendingExtent> = windows.iter().flatten().filter(|pending| met.insert(pending.at)).collect();
+        prop_assert!(first.is_sorted_by_key(|pending| pending.counted), "{first:?}");
         prop_assert_eq!(met, on_first_two(&sim));
     }
 
     /// A server fails while another is draining. Files with one copy left do not wait for the drain's moves.
     #[test]
-    fn a_drain_holds_up_no_repair(
+    fn drain_does_not_block_repairs(
         files in proptest::collection::vec((0..SERVERS, 1..1_000_u64), 1..60),
-        room in 1..40_usize,
+        capacity in 1..40_usize,
     ) {
         let mut sim = filled(2, &files);
         sim.propose(command::Drain { server_id: ServerId(1) }.into()).expect("it serves");
@@ -101,9 +106,9 @@ proptest! {
         sim.propose(command::ServerDown { server_id, epoch, incarnation }.into()).expect("it serves");
         sim.now += 1_000;
         let mut met = BTreeSet::new();
-        let windows = round(&sim, room);
-        let first: Vec<&OwedExtent> = windows.iter().flatten().filter(|owed| met.insert(owed.at)).collect();
-        prop_assert!(first.is_sorted_by_key(|owed| owed.counted), "{first:?}");
+        let windows = round(&sim, capacity);
+        let first: Vec<&PendingExtent> = windows.iter().flatten().filter(|pending| met.insert(pending.at)).collect();
+        prop_assert!(first.is_sorted_by_key(|pending| pending.counted), "{first:?}");
         prop_assert_eq!(met, on_first_two(&sim));
     }
 }

@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use ringmaster_domain::placement::{Candidate as Place, LevelBy, choose};
+use ringmaster_domain::placement::{BalanceMetric, PlacementCandidate as Place, choose};
 use ringmaster_domain::plan::RoundPosition;
 use ringmaster_domain::response::{Outcome, Stat};
 use ringmaster_domain::rows::{Extent, Server, ServerState, SweepKind};
 use ringmaster_domain::terms::{FileRef, NewContent, PathRef, Policy, Receipt};
 use ringmaster_domain::{
     BlobId, ClusterId, ClusterTime, Command, CommandResult, ContentId, CopyAt, CopyId, ExtentAt, FileId, FilePath,
-    Incarnation, MemoryStore, Proposal, ReadStore, ServerId, ServerUuid, Sha256, Stamped, Table, UserId, WallTime,
-    apply, check, command, query,
+    Incarnation, MemoryStore, Proposal, ReadStore, ServerId, ServerUuid, Sha256, StampedProposal, Table, UserId,
+    WallTime, apply, check, command, query,
 };
 
-use crate::plan::acts::{Act, Disk, MACHINES};
-use crate::plan::machines::{Dice, Machine, Stored};
+use crate::plan::actions::{Action, DiskState, MACHINES};
+use crate::plan::machines::{Machine, SeededRng, StoredCopy};
 
 pub(crate) const ADA: UserId = UserId(1);
 pub(crate) const LINGER_MS: u64 = 1000;
@@ -36,8 +36,8 @@ pub(crate) struct Sim {
     erased: BTreeSet<CopyAt>,
     /// This and the following fields are the leader's in-memory state.
     pub(crate) round: RoundPosition,
-    pub(crate) walking: BTreeSet<SweepKind>,
-    pub(crate) tasks: VecDeque<ringmaster_domain::plan::Task>,
+    pub(crate) sweeping: BTreeSet<SweepKind>,
+    pub(crate) tasks: VecDeque<ringmaster_domain::plan::MaintenanceTask>,
 }
 
 pub(crate) fn policy(copies: u32) -> Policy {
@@ -66,7 +66,7 @@ impl Sim {
             deletions: Vec::new(),
             erased: BTreeSet::new(),
             round: RoundPosition::default(),
-            walking: BTreeSet::new(),
+            sweeping: BTreeSet::new(),
             tasks: VecDeque::new(),
         };
         let bootstrap = Command::Bootstrap(command::Bootstrap {
@@ -78,7 +78,7 @@ impl Sim {
         let signup = Command::Signup(command::Signup { username: "ada".to_owned(), password_hash: "hash".to_owned() });
         sim.propose(signup).expect("the name is free");
         for machine in 0..3 {
-            sim.start(machine, Disk::Intact);
+            sim.start(machine, DiskState::Intact);
         }
         sim
     }
@@ -98,7 +98,7 @@ impl Sim {
     }
 
     /// The position of a file's first extent.
-    pub(crate) fn place(&self, file: FileId) -> Option<ExtentAt> {
+    pub(crate) fn first_extent(&self, file: FileId) -> Option<ExtentAt> {
         Some(self.entry(file)?.content?.content_id.start())
     }
 
@@ -107,7 +107,7 @@ impl Sim {
     }
 
     /// All recorded extents, including those of dead contents, which may still have readers.
-    pub(crate) fn named(&self) -> Vec<(ExtentAt, Extent)> {
+    pub(crate) fn recorded_extents(&self) -> Vec<(ExtentAt, Extent)> {
         let rows = self.store.scan(Table::Contents, &[], None, usize::MAX).expect("no fault in memory");
         let ids = rows.iter().map(|(key, _)| ContentId(u128::from_be_bytes(key[..].try_into().expect("an id"))));
         let extents = ids.flat_map(|content_id| {
@@ -119,7 +119,7 @@ impl Sim {
 
     /// All extents of files and of open uploads.
     pub(crate) fn extents(&self) -> Vec<(ExtentAt, Extent)> {
-        self.named().into_iter().filter(|(at, _)| self.extent(*at).is_some()).collect()
+        self.recorded_extents().into_iter().filter(|(at, _)| self.extent(*at).is_some()).collect()
     }
 
     pub(crate) fn policy(&self) -> Policy {
@@ -129,7 +129,7 @@ impl Sim {
     /// The machine that runs as this server, in the epoch that the directory knows.
     pub(crate) fn machine(&self, id: ServerId) -> Option<usize> {
         let epoch = query::server(&self.store, id).expect("no fault in memory")?.epoch;
-        self.machines.iter().position(|machine| machine.answers(id, epoch))
+        self.machines.iter().position(|machine| machine.serves_as(id, epoch))
     }
 
     /// The server with the identity of this machine's disk.
@@ -160,17 +160,17 @@ impl Sim {
         assert!(self.log < 50_000, "a job finds no end");
         let (before, revisions, time) = (self.counted(), self.revisions(&command), ClusterTime(self.now));
         let proposal = Proposal::new(command.clone());
-        let stamped = Stamped { at: time, wall: WallTime(self.now), proposal };
-        let answer = apply(&mut self.store, self.log, &stamped).expect("no fault in memory");
-        if let Ok(Outcome::Stat(stat)) = &answer {
+        let stamped = StampedProposal { at: time, wall: WallTime(self.now), proposal };
+        let result = apply(&mut self.store, self.log, &stamped).expect("no fault in memory");
+        if let Ok(Outcome::Stat(stat)) = &result {
             self.files.insert(stat.file_id);
         }
-        let broken = check(&self.store).expect("no fault in memory");
-        assert!(broken.is_empty(), "after {command:?}: {broken:#?}");
+        let violations = check(&self.store).expect("no fault in memory");
+        assert!(violations.is_empty(), "after {command:?}: {violations:#?}");
         self.assert_ring();
-        self.assert_kept(&command, &before);
-        assert_made_for(&command, &answer, &revisions);
-        answer
+        self.assert_copies_preserved(&command, &before);
+        assert_revisions_match(&command, &result, &revisions);
+        result
     }
 
     /// Asserts that the ring contains exactly the servers that are up.
@@ -183,14 +183,17 @@ impl Sim {
     /// Only commands that report a loss may invalidate copies: `ServerDown`, `Report`, and `RegisterServer` with a
     /// changed or unverified disk. Other commands may only drop copies beyond the policy's number. No command may
     /// record an erased copy.
-    fn assert_kept(&self, command: &Command, before: &BTreeMap<ExtentAt, usize>) {
-        let telling = matches!(command, Command::ServerDown(_) | Command::Report(_) | Command::RegisterServer(_));
+    fn assert_copies_preserved(&self, command: &Command, before: &BTreeMap<ExtentAt, usize>) {
+        let reports_loss = matches!(command, Command::ServerDown(_) | Command::Report(_) | Command::RegisterServer(_));
         let copies = self.policy().copies as usize;
         for (at, counted) in self.counted() {
             let Some(old) = before.get(&at) else { continue };
-            assert!(telling || counted >= copies.min(*old), "{command:?} left {at} with {counted} of {old} copies");
+            assert!(
+                reports_loss || counted >= copies.min(*old),
+                "{command:?} left {at} with {counted} of {old} copies"
+            );
         }
-        for (at, extent) in self.named() {
+        for (at, extent) in self.recorded_extents() {
             for replica in extent.replicas {
                 let copy = CopyAt { server_id: replica.server_id, blob_id: extent.blob_id, copy_id: replica.copy_id };
                 assert!(!self.erased.contains(&copy), "after {command:?} {at} names {copy:?}, which was deleted");
@@ -201,7 +204,7 @@ impl Sim {
     /// Executes a deletion, which may have been delayed.
     pub(crate) fn erase(&mut self, machine: usize, copy: CopyAt) {
         if self.machines[machine].delete(copy.blob_id, copy.copy_id) {
-            let named = self.named().iter().any(|(_, content)| {
+            let named = self.recorded_extents().iter().any(|(_, content)| {
                 let at = |replica: &ringmaster_domain::Replica| {
                     (replica.server_id, replica.copy_id) == (copy.server_id, copy.copy_id)
                 };
@@ -212,14 +215,14 @@ impl Sim {
         }
     }
 
-    pub(crate) fn act(&mut self, act: &Act) {
+    pub(crate) fn act(&mut self, act: &Action) {
         match act {
-            Act::Write { lost, late } => {
-                let at = self.new_place();
+            Action::Write { lost, late } => {
+                let at = self.new_path();
                 let Some(content) = self.upload(*lost) else { return };
                 self.commit(Command::Write(command::Write::new(ADA, at, content)), *late);
             }
-            Act::Update { file, lost, late } => {
+            Action::Update { file, lost, late } => {
                 let Some(file) = self.pick(*file) else { return };
                 let Some(content) = self.upload(*lost) else { return };
                 let file = FileRef::Id(file);
@@ -227,7 +230,7 @@ impl Sim {
                     Command::Update(command::Update { user: ADA, file, content, precondition: None, lock: None });
                 self.commit(command, *late);
             }
-            Act::Delete { file } => {
+            Action::Delete { file } => {
                 let Some(file) = self.pick(*file) else { return };
                 let file = FileRef::Id(file);
                 let delete = Command::Delete(command::Delete {
@@ -241,14 +244,14 @@ impl Sim {
                 });
                 self.propose(delete).expect("ada may delete");
             }
-            Act::Send { upload, extents, lost, late } => self.send_extents(*upload, *extents, *lost, *late),
-            Act::Finish { upload, file, late } => self.finish(*upload, *file, *late),
-            Act::GiveUp { upload } => self.give_up(*upload),
-            Act::Part { upload, number, lost, late } => self.put_part(*upload, *number, *lost, *late),
-            Act::Complete { upload, steps, late } => self.complete(*upload, *steps, *late),
-            Act::Start { machine, disk } => self.start(*machine, *disk),
-            Act::Kill { machine } => self.machines[*machine].alive = false,
-            Act::Down { machine } => {
+            Action::Send { upload, extents, lost, late } => self.send_extents(*upload, *extents, *lost, *late),
+            Action::Finish { upload, file, late } => self.finish(*upload, *file, *late),
+            Action::Abort { upload } => self.abort(*upload),
+            Action::Part { upload, number, lost, late } => self.put_part(*upload, *number, *lost, *late),
+            Action::Complete { upload, steps, late } => self.complete(*upload, *steps, *late),
+            Action::Start { machine, disk } => self.start(*machine, *disk),
+            Action::Kill { machine } => self.machines[*machine].alive = false,
+            Action::Down { machine } => {
                 if let Some(server) = self.server(*machine) {
                     _ = self.propose(Command::ServerDown(command::ServerDown {
                         server_id: server.server_id,
@@ -257,35 +260,37 @@ impl Sim {
                     }));
                 }
             }
-            Act::Announce { machine, within_ms } => {
+            Action::Announce { machine, within_ms } => {
                 self.at(*machine, |server_id| command::AwaitReturn { server_id, within_ms: *within_ms }.into());
             }
-            Act::Image { machine } => self.machines[*machine].image = Some(self.machines[*machine].disk.clone()),
-            Act::Rot { machine, copy, gone } => self.rot(*machine, *copy, *gone),
-            Act::Drain { machine } => self.at(*machine, |server_id| Command::Drain(command::Drain { server_id })),
-            Act::Undrain { machine } => self.at(*machine, |server_id| Command::Undrain(command::Undrain { server_id })),
-            Act::Remove { machine } => {
+            Action::Image { machine } => self.machines[*machine].image = Some(self.machines[*machine].disk.clone()),
+            Action::Corrupt { machine, copy, gone } => self.corrupt(*machine, *copy, *gone),
+            Action::Drain { machine } => self.at(*machine, |server_id| Command::Drain(command::Drain { server_id })),
+            Action::Undrain { machine } => {
+                self.at(*machine, |server_id| Command::Undrain(command::Undrain { server_id }))
+            }
+            Action::Remove { machine } => {
                 self.at(*machine, |server_id| Command::RemoveServer(command::RemoveServer { server_id }))
             }
-            Act::Full { machine, full } => {
+            Action::Full { machine, full } => {
                 if let Some(server) = self.server(*machine) {
                     let (server_id, epoch) = (server.server_id, server.epoch);
                     _ = self.propose(Command::ServerFull(command::ServerFull { server_id, epoch, full: *full }));
                 }
             }
-            Act::Copies { copies } => {
+            Action::Copies { copies } => {
                 self.propose(Command::SetPolicy(command::SetPolicy(policy(*copies)))).expect("it is within bounds");
             }
-            Act::Wait { ms } => self.now += ms,
-            Act::Inventory { machine, scrub, late } => {
+            Action::Wait { ms } => self.now += ms,
+            Action::Inventory { machine, scrub, late } => {
                 for command in self.inventory(*machine, *scrub) {
                     self.commit(command, *late);
                 }
                 if *scrub && !*late {
-                    self.vouch(*machine);
+                    self.confirm(*machine);
                 }
             }
-            Act::Rebalance { stop } => {
+            Action::Rebalance { stop } => {
                 let kind = SweepKind::Balance;
                 let command = if *stop {
                     Command::StopSweep(command::StopSweep { kind })
@@ -294,15 +299,15 @@ impl Sim {
                 };
                 self.propose(command).expect("a walk may begin and end");
             }
-            Act::NewLeader => self.forget(),
-            Act::Work { pieces, trouble, seed } => self.work(*pieces, *trouble, &mut Dice(*seed)),
-            Act::Command { pick } => {
+            Action::NewLeader => self.reset_leader(),
+            Action::Work { pieces, fault_percent, seed } => self.work(*pieces, *fault_percent, &mut SeededRng(*seed)),
+            Action::Command { pick } => {
                 if !self.commands.is_empty() {
                     let command = self.commands.swap_remove(pick % self.commands.len());
                     _ = self.propose(command);
                 }
             }
-            Act::Deletion { pick } => {
+            Action::Deletion { pick } => {
                 if !self.deletions.is_empty() {
                     let (machine, copy) = self.deletions.swap_remove(pick % self.deletions.len());
                     self.erase(machine, copy);
@@ -312,16 +317,16 @@ impl Sim {
     }
 
     /// Confirms that all of the machine's missing and damaged copies have been reported.
-    pub(crate) fn vouch(&mut self, machine: usize) {
+    pub(crate) fn confirm(&mut self, machine: usize) {
         let Some(server) = self.server(machine) else { return };
         let (server_id, epoch) = (server.server_id, server.epoch);
-        if server.is_serving() && self.machines[machine].answers(server_id, epoch) {
+        if server.is_serving() && self.machines[machine].serves_as(server_id, epoch) {
             self.propose(command::Confirm { server_id, epoch }.into()).expect("it serves");
         }
     }
 
     /// An unused path.
-    pub(crate) fn new_place(&mut self) -> PathRef {
+    pub(crate) fn new_path(&mut self) -> PathRef {
         self.names += 1;
         PathRef { owner: None, path: FilePath::parse(&format!("/{}", self.names)).expect("a path") }
     }
@@ -351,13 +356,13 @@ impl Sim {
         let blob_id = BlobId(self.fresh());
         let servers = self.servers();
         let ring = query::ring(&self.store).expect("no fault in memory");
-        let places: Vec<_> = ring.members().into_iter().map(|at| Place::of(at, LevelBy::Files)).collect();
+        let places: Vec<_> = ring.members().into_iter().map(|at| Place::of(at, BalanceMetric::Files)).collect();
         let chosen = choose(&places, ring.copies, &BTreeMap::new(), &BTreeSet::new(), 10, None)?;
         let mut receipts = Vec::new();
         for (position, server_id) in chosen.into_iter().enumerate() {
             let Some(machine) = self.machine(server_id) else { continue };
             let copy_id = CopyId(self.fresh());
-            self.machines[machine].take(blob_id, copy_id, &[], self.now);
+            self.machines[machine].store_copy(blob_id, copy_id, &[], self.now);
             // The server's response may be lost, or the requesting node may fail.
             if position >= usize::from(lost) || lost == 0 {
                 let (epoch, received_at) = (servers[&server_id].epoch, ClusterTime(self.now));
@@ -370,19 +375,19 @@ impl Sim {
         (!content.receipts.is_empty()).then_some(content)
     }
 
-    pub(crate) fn start(&mut self, machine: usize, disk: Disk) {
+    pub(crate) fn start(&mut self, machine: usize, disk: DiskState) {
         let (fresh, next) = (self.fresh(), Incarnation(self.fresh()));
         let host = &mut self.machines[machine];
         match disk {
-            Disk::Intact => {}
-            Disk::Unsure => _ = host.disk.blobs.pop_last(),
-            Disk::Stale => match &host.image {
+            DiskState::Intact => {}
+            DiskState::Unverified => _ = host.disk.blobs.pop_last(),
+            DiskState::Stale => match &host.image {
                 Some(image) => host.disk = image.clone(),
                 // Without an image, only the disk's incarnation is stale.
                 None => host.disk.last = Some(Incarnation(fresh)),
             },
-            Disk::Wiped => host.disk.blobs.clear(),
-            Disk::Holed => {
+            DiskState::Wiped => host.disk.blobs.clear(),
+            DiskState::PartlyDamaged => {
                 let mut odd = 0_u8;
                 host.disk.blobs.retain(|_, stored| {
                     odd = (odd + 1) % 3;
@@ -390,15 +395,15 @@ impl Sim {
                     odd != 0
                 });
             }
-            Disk::New => {
+            DiskState::New => {
                 host.disk.blobs.clear();
                 host.disk.uuid = ServerUuid(fresh);
                 host.disk.last = None;
             }
         }
         host.alive = true;
-        if disk == Disk::Stale {
-            self.bring_back(machine);
+        if disk == DiskState::Stale {
+            self.revive_erased(machine);
         }
         let host = &mut self.machines[machine];
         let (uuid, last) = (host.disk.uuid, host.disk.last);
@@ -413,7 +418,7 @@ impl Sim {
             capacity: 0,
             last,
             next: Some(next),
-            doubts: disk == Disk::Unsure,
+            doubts: disk == DiskState::Unverified,
         });
         match self.propose(register) {
             Ok(Outcome::Server { server_id, epoch }) => self.machines[machine].admitted = Some((server_id, epoch)),
@@ -424,7 +429,7 @@ impl Sim {
 
     /// Accounts for erased copies that a disk image has brought back. Their deletions are no longer in flight: the
     /// receiving process has ended, and garbage rows outlive earlier requests.
-    fn bring_back(&mut self, machine: usize) {
+    fn revive_erased(&mut self, machine: usize) {
         let Some(server) = self.server(machine) else { return };
         let blobs = &self.machines[machine].disk.blobs;
         let is_here = |copy: &CopyAt| {
@@ -436,38 +441,38 @@ impl Sim {
         self.deletions.retain(|(_, copy)| !back.contains(copy));
     }
 
-    fn rot(&mut self, machine: usize, copy: usize, gone: bool) {
+    fn corrupt(&mut self, machine: usize, copy: usize, gone: bool) {
         let blobs = &mut self.machines[machine].disk.blobs;
         let Some(blob) = blobs.keys().copied().nth(copy % blobs.len().max(1)) else { return };
         if gone {
             blobs.remove(&blob);
         } else {
-            blobs.entry(blob).and_modify(|stored: &mut Stored| stored.good = false);
+            blobs.entry(blob).and_modify(|stored: &mut StoredCopy| stored.good = false);
         }
     }
 
-    pub(crate) fn forget(&mut self) {
+    pub(crate) fn reset_leader(&mut self) {
         self.round = RoundPosition::default();
-        self.walking.clear();
+        self.sweeping.clear();
         self.tasks.clear();
     }
 }
 
 /// Asserts that a change applies only to the revision that it was planned for. Otherwise it could declare a copy good
 /// that has since been found damaged.
-fn assert_made_for(command: &Command, answer: &CommandResult, before: &BTreeMap<ExtentAt, (BlobId, u64)>) {
-    let (Command::Rehome(command::Rehome { changes }), Ok(Outcome::Rehomed { refused })) = (command, answer) else {
+fn assert_revisions_match(command: &Command, result: &CommandResult, before: &BTreeMap<ExtentAt, (BlobId, u64)>) {
+    let (Command::Rehome(command::Rehome { changes }), Ok(Outcome::Rehomed { refused })) = (command, result) else {
         return;
     };
     for (_, change) in (0..).zip(changes).filter(|(position, _)| !refused.contains(position)) {
-        let made_for = (change.blob_id, change.placement_rev);
-        let there = before.get(&change.at);
-        assert_eq!(there, Some(&made_for), "{change:?} took effect on another state of its record");
+        let expected = (change.blob_id, change.placement_rev);
+        let actual = before.get(&change.at);
+        assert_eq!(actual, Some(&expected), "{change:?} took effect on another state of its record");
     }
 }
 
 /// Decodes an extent's position from a row key.
-pub(crate) fn place_in(key: &[u8]) -> ExtentAt {
+pub(crate) fn extent_in_key(key: &[u8]) -> ExtentAt {
     let (id, offset) = key.split_at(16);
     ExtentAt {
         content_id: ContentId(u128::from_be_bytes(id.try_into().expect("sixteen bytes"))),

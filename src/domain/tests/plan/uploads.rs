@@ -2,7 +2,7 @@
 
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_domain::rows::Part;
-use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, NewPiece, Purpose};
+use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, NewPiece, UploadPurpose};
 use ringmaster_domain::{Command, ContentId, Sha256, command};
 
 use crate::plan::sim::{ADA, Sim};
@@ -18,17 +18,17 @@ impl Sim {
         query::uploads(&self.store, ADA, None, 1000).expect("no fault in memory").expect("an account").uploads
     }
 
-    fn in_parts(&self) -> Vec<ContentId> {
+    fn multipart_ids(&self) -> Vec<ContentId> {
         let all = self.all_uploads().into_iter();
         all.filter(|known| known.upload.parts.is_some()).map(|known| known.upload_id).collect()
     }
 
     pub(crate) fn put_part(&mut self, upload: usize, number: u32, lost: u8, late: bool) {
-        let upload_id = match self.in_parts().get(upload) {
+        let upload_id = match self.multipart_ids().get(upload) {
             Some(known) => *known,
             None => {
                 let upload_id = ContentId(self.fresh());
-                let (content_type, purpose) = (String::new(), Purpose::write(self.new_place()));
+                let (content_type, purpose) = (String::new(), UploadPurpose::write(self.new_path()));
                 let begin = command::BeginParts {
                     user: ADA,
                     upload_id,
@@ -48,9 +48,9 @@ impl Sim {
     /// Completes an upload with all its parts, two pieces at a time. A late command may arrive after the upload has
     /// become a file.
     pub(crate) fn complete(&mut self, upload: usize, steps: usize, late: bool) {
-        let Some(upload_id) = self.in_parts().get(upload).copied() else { return };
+        let Some(upload_id) = self.multipart_ids().get(upload).copied() else { return };
         for _ in 0..steps {
-            let known = query::upload_in_parts(&self.store, ADA, upload_id).expect("no fault in memory");
+            let known = query::multipart_upload(&self.store, ADA, upload_id).expect("no fault in memory");
             let Ok(known) = known else { return };
             let page = query::parts(&self.store, ADA, upload_id, None, 1000).expect("no fault in memory");
             let parts = page.expect("it is ada's").parts;
@@ -132,7 +132,7 @@ impl Sim {
             length: None,
             idle_ms: DAY_MS,
             hash: vec![1],
-            purpose: Purpose::write(self.new_place()),
+            purpose: UploadPurpose::write(self.new_path()),
             attributes: None,
         };
         self.propose(begin.into()).expect("the place is free");
@@ -149,13 +149,13 @@ impl Sim {
             size: known.size,
             sha256: Some(Sha256([2; 32])),
             losses: query::losses(&self.store).expect("no fault in memory"),
-            purpose: file.map(|file| Purpose::Update { file, precondition: None, lock: None }),
+            purpose: file.map(|file| UploadPurpose::Update { file, precondition: None, lock: None }),
             attributes: None,
         };
         self.commit(Command::FinishUpload(finish), late);
     }
 
-    pub(crate) fn give_up(&mut self, upload: usize) {
+    pub(crate) fn abort(&mut self, upload: usize) {
         if let Some(known) = self.uploads().into_iter().nth(upload) {
             self.propose(command::EndUpload { user: ADA, upload_id: known.upload_id }.into()).expect("it is ada's");
         }

@@ -14,10 +14,12 @@
 
 use std::collections::BTreeSet;
 
-use ringmaster_domain::plan::{ClusterView, ExtentRepair, Observed, OwedExtent, Task, endings, mend, plan};
-use ringmaster_domain::restored::{Piece, piece};
+use ringmaster_domain::plan::{
+    ClusterView, ExtentRepair, LeaderObservations, MaintenanceTask, PendingExtent, plan, plan_expiry, repair_plan,
+};
+use ringmaster_domain::restored::{BackupRow, decode_row};
 use ringmaster_domain::rows::{Content, Extent, SweepKind};
-use ringmaster_domain::terms::{NewHome, Receipt, Slot};
+use ringmaster_domain::terms::{Receipt, ReplicaSetChange, ReplicaSlot};
 use ringmaster_domain::{
     BlobId, ClusterTime, Command, ContentId, CopyAt, CopyId, ExtentAt, FileId, ReadStore, ServerId, Table, command,
     query,
@@ -27,12 +29,12 @@ use crate::scenarios::script::{Line, number};
 use crate::scenarios::world::World;
 
 /// A repair whose copies are stored but not yet committed.
-pub(crate) struct Prepared {
-    change: Option<NewHome>,
-    made: Vec<CopyAt>,
+pub(crate) struct PreparedRepair {
+    change: Option<ReplicaSetChange>,
+    created: Vec<CopyAt>,
 }
 
-pub(crate) const QUESTIONS: [&str; 6] = ["mend", "prepare", "due", "garbage", "repairs", "walks"];
+pub(crate) const QUERY_VERBS: [&str; 6] = ["mend", "prepare", "due", "garbage", "repairs", "walks"];
 
 fn file_id(text: &str) -> FileId {
     FileId(number(text.trim_start_matches('#')))
@@ -50,16 +52,16 @@ fn kind(name: &str) -> SweepKind {
     if name.ends_with("balance") { SweepKind::Balance } else { SweepKind::Copies }
 }
 
-fn slots(change: &NewHome) -> String {
+fn slots(change: &ReplicaSetChange) -> String {
     list(change.slots.iter().map(|slot| match slot {
-        Slot::Kept(id) => id.to_string(),
-        Slot::Made(made) => format!("{} as copy {}", made.server_id, made.copy_id.0),
+        ReplicaSlot::Kept(id) => id.to_string(),
+        ReplicaSlot::Made(created) => format!("{} as copy {}", created.server_id, created.copy_id.0),
     }))
 }
 
 impl World {
     /// The command of a line, if it is one of these verbs.
-    pub(crate) fn upkeep(&self, line: &Line<'_>) -> Option<Command> {
+    pub(crate) fn maintenance_command(&self, line: &Line<'_>) -> Option<Command> {
         let id = || ServerId(number(line.word(0)));
         Some(match line.verb {
             "report" => {
@@ -82,17 +84,25 @@ impl World {
             }
             "walk" => Command::StartSweep(command::StartSweep { kind: kind(line.word(0)) }),
             "advance" => {
-                let owed = line.option("owed").map_or(Vec::new(), |files| files.split(',').map(file_id).collect());
+                let pending = line.option("owed").map_or(Vec::new(), |files| files.split(',').map(file_id).collect());
                 let wanted = kind(line.word(0));
                 let window = self.tasks().into_iter().find_map(|task| match task {
-                    Task::Walk(window) if window.kind == wanted => Some(window),
+                    MaintenanceTask::Walk(window) if window.kind == wanted => Some(window),
                     _ => None,
                 });
                 let window = window.expect("the walk goes on");
-                let owed: Vec<_> = owed.into_iter().map(|file: FileId| self.extent(&format!("#{file}")).0).collect();
-                let owed = [window.owed, owed].concat();
+                let pending: Vec<_> =
+                    pending.into_iter().map(|file: FileId| self.extent(&format!("#{file}")).0).collect();
+                let pending = [window.owed, pending].concat();
                 let (since, through, done, short) = (window.since, window.through, window.done, window.short);
-                Command::AdvanceSweep(command::AdvanceSweep { kind: wanted, since, through, done, short, owed })
+                Command::AdvanceSweep(command::AdvanceSweep {
+                    kind: wanted,
+                    since,
+                    through,
+                    done,
+                    short,
+                    owed: pending,
+                })
             }
             "commit" => {
                 let prepared = &self.prepared[line.word(0)];
@@ -100,7 +110,7 @@ impl World {
                     changes: vec![prepared.change.clone().expect("there is something to commit")],
                 })
             }
-            "condemn" => Command::Condemn(command::Condemn { copies: self.prepared[line.word(0)].made.clone() }),
+            "condemn" => Command::Condemn(command::Condemn { copies: self.prepared[line.word(0)].created.clone() }),
             "deleted" => {
                 let listed = || self.garbage().into_iter().filter(|copy| copy.server_id == id()).collect();
                 let (blob_id, copy_id) = (BlobId(line.number("blob", 0).into()), CopyId(line.number("copy", 0).into()));
@@ -111,22 +121,27 @@ impl World {
         })
     }
 
-    pub(crate) fn ask_upkeep(&mut self, line: &Line<'_>) -> Vec<String> {
+    pub(crate) fn maintenance_query(&mut self, line: &Line<'_>) -> Vec<String> {
         match line.verb {
             "mend" => {
-                let Some((_, mend)) = self.mend(line) else { return vec!["nothing".to_owned()] };
-                let verify = list(mend.verify.iter().map(|(id, _)| *id));
-                let mut says = vec![format!("{} of its copies count", mend.counted)];
+                let Some((_, repair)) = self.repair(line) else { return vec!["nothing".to_owned()] };
+                let verify = list(repair.verify.iter().map(|(id, _)| *id));
+                let mut output = vec![format!("{} of its copies count", repair.counted)];
                 if !verify.is_empty() {
-                    says.push(format!("verify on {verify}"));
+                    output.push(format!("verify on {verify}"));
                 }
-                if mend.missing > 0 {
-                    says.push(format!("copy {} from {} to {}", mend.missing, list(&mend.sources), list(&mend.targets)));
+                if repair.missing > 0 {
+                    output.push(format!(
+                        "copy {} from {} to {}",
+                        repair.missing,
+                        list(&repair.sources),
+                        list(&repair.targets)
+                    ));
                 }
-                if let Some(change) = mend.settle(&[]) {
-                    says.push(format!("say {}", slots(&change)));
+                if let Some(change) = repair.settle(&[]) {
+                    output.push(format!("say {}", slots(&change)));
                 }
-                vec![says.join("; ")]
+                vec![output.join("; ")]
             }
             "prepare" => {
                 let name = line.word(0).to_owned();
@@ -146,31 +161,32 @@ impl World {
                     blob_id: content.blob_id,
                     copy_id: receipt.copy_id,
                 };
-                let made = receipts.iter().map(at).collect();
+                let created = receipts.iter().map(at).collect();
                 // The repair plan decides: if it finds nothing to do, the new copies change nothing.
-                let change = self.mend_as(place, &content, line).and_then(|mend| mend.settle(&receipts));
-                let says = change.as_ref().map_or("nothing".to_owned(), |change| format!("to say: {}", slots(change)));
-                self.prepared.insert(name, Prepared { change, made });
-                vec![says]
+                let change = self.plan_extent_repair(place, &content, line).and_then(|repair| repair.settle(&receipts));
+                let output =
+                    change.as_ref().map_or("nothing".to_owned(), |change| format!("to say: {}", slots(change)));
+                self.prepared.insert(name, PreparedRepair { change, created });
+                vec![output]
             }
             "due" => self.tasks().iter().map(|due| task(self, due)).collect(),
             "garbage" => self.garbage().iter().map(copy_at).collect(),
             "repairs" => {
                 let rows = self.store.scan(Table::Repairs, &[], None, 100).expect("no fault in memory");
-                let told = rows.iter().map(|(key, _)| {
+                let lines = rows.iter().map(|(key, _)| {
                     let id = u128::from_be_bytes(key[1..17].try_into().expect("a content's id"));
                     format!("{} with {} copies", self.file_of(ContentId(id)), key[0])
                 });
-                told.collect()
+                lines.collect()
             }
             "walks" => {
                 let signal = query::signal(&self.store).expect("no fault in memory");
                 let kinds = SweepKind::ALL.into_iter().zip(signal.sweeps);
-                let told = kinds.filter_map(|(kind, sweep)| {
+                let lines = kinds.filter_map(|(kind, sweep)| {
                     let (_, resting) = sweep?;
                     Some(format!("{kind:?} {}", if resting { "rests" } else { "goes on" }))
                 });
-                told.collect()
+                lines.collect()
             }
             verb => panic!("{verb} is no question"),
         }
@@ -186,8 +202,8 @@ impl World {
 
     fn contents(&self) -> Vec<(ContentId, Content)> {
         let rows = self.store.scan(Table::Contents, &[], None, 1000).expect("no fault in memory");
-        let read = |(key, value): &(Vec<u8>, Vec<u8>)| match piece(Table::Contents, key, value) {
-            Ok(Piece::Content(id, content)) => (id, *content),
+        let read = |(key, value): &(Vec<u8>, Vec<u8>)| match decode_row(Table::Contents, key, value) {
+            Ok(BackupRow::Content(id, content)) => (id, *content),
             other => panic!("no content: {other:?}"),
         };
         rows.iter().map(read).collect()
@@ -198,29 +214,30 @@ impl World {
         format!("#{}", content.expect("it is there").1.made_for)
     }
 
-    fn mend(&self, line: &Line<'_>) -> Option<(Extent, ExtentRepair)> {
+    fn repair(&self, line: &Line<'_>) -> Option<(Extent, ExtentRepair)> {
         let (at, extent) = self.extent(line.word(0));
-        self.mend_as(at, &extent, line).map(|mend| (extent, mend))
+        self.plan_extent_repair(at, &extent, line).map(|repair| (extent, repair))
     }
 
-    fn mend_as(&self, at: ExtentAt, extent: &Extent, line: &Line<'_>) -> Option<ExtentRepair> {
-        let scene = ClusterView::read(&self.store, |_| BTreeSet::new()).expect("no fault in memory");
-        let scene = scene.waiting(self.patience, ClusterTime(self.now));
+    fn plan_extent_repair(&self, at: ExtentAt, extent: &Extent, line: &Line<'_>) -> Option<ExtentRepair> {
+        let view = ClusterView::read(&self.store, |_| BTreeSet::new()).expect("no fault in memory");
+        let view = view.waiting(self.grace_periods, ClusterTime(self.now));
         let goal = line.option("goal").map(servers);
-        mend(&self.store, &scene, at, extent, goal.as_deref()).expect("no fault in memory")
+        repair_plan(&self.store, &view, at, extent, goal.as_deref()).expect("no fault in memory")
     }
 
     /// The tasks of a complete planning round.
-    fn tasks(&self) -> Vec<Task> {
-        let (now, patience) = (ClusterTime(self.now), self.patience);
-        let mut observed = Observed { now, patience, room: 512, ..Observed::default() };
-        let ending = endings(&self.store, observed.now).expect("no fault in memory").due;
-        let ending = ending.map(|expire| Task::Propose(Command::Expire(expire)));
-        let mut tasks: Vec<Task> = ending.into_iter().collect();
+    fn tasks(&self) -> Vec<MaintenanceTask> {
+        let (now, grace_periods) = (ClusterTime(self.now), self.grace_periods);
+        let mut observed =
+            LeaderObservations { now, patience: grace_periods, room: 512, ..LeaderObservations::default() };
+        let ending = plan_expiry(&self.store, observed.now).expect("no fault in memory").due;
+        let ending = ending.map(|expire| MaintenanceTask::Propose(Command::Expire(expire)));
+        let mut tasks: Vec<MaintenanceTask> = ending.into_iter().collect();
         loop {
             let planned = plan(&self.store, &observed).expect("no fault in memory");
             for task in planned.tasks {
-                if let Task::Walk(window) = &task {
+                if let MaintenanceTask::Walk(window) = &task {
                     observed.walking.insert(window.kind);
                 }
                 if !tasks.contains(&task) {
@@ -250,15 +267,15 @@ fn copy_at(copy: &CopyAt) -> String {
     format!("copy {} of blob {} on {}", copy.copy_id.0, copy.blob_id.0, copy.server_id)
 }
 
-fn task(world: &World, task: &Task) -> String {
-    let file = |candidate: &OwedExtent| {
+fn task(world: &World, task: &MaintenanceTask) -> String {
+    let file = |candidate: &PendingExtent| {
         let goal = candidate.goal.as_ref().map_or(String::new(), |goal| format!(" to {}", list(goal)));
         format!("{}{goal}", world.file_of(candidate.at.content_id))
     };
     match task {
-        Task::Propose(command) => format!("propose {command:?}"),
-        Task::Mend(candidate) => format!("mend {} ({} count)", file(candidate), candidate.counted),
-        Task::Walk(window) => {
+        MaintenanceTask::Propose(command) => format!("propose {command:?}"),
+        MaintenanceTask::Mend(candidate) => format!("mend {} ({} count)", file(candidate), candidate.counted),
+        MaintenanceTask::Walk(window) => {
             let files: Vec<_> = window.extents.iter().map(file).collect();
             let (done, short) =
                 (if window.done { ", the last" } else { "" }, if window.short { ", short" } else { "" });
@@ -268,6 +285,8 @@ fn task(world: &World, task: &Task) -> String {
                 if files.is_empty() { "-".to_owned() } else { files.join(" ") }
             )
         }
-        Task::Erase(copies) => format!("erase {}", copies.iter().map(copy_at).collect::<Vec<_>>().join(", ")),
+        MaintenanceTask::Erase(copies) => {
+            format!("erase {}", copies.iter().map(copy_at).collect::<Vec<_>>().join(", "))
+        }
     }
 }

@@ -27,15 +27,15 @@ fn replay(text: &str) -> String {
             continue;
         };
         writeln!(out, "{line}").expect("a string takes all");
-        for answer in world.run(command.trim()) {
-            writeln!(out, "{answer}").expect("a string takes all");
+        for output in world.run(command.trim()) {
+            writeln!(out, "{output}").expect("a string takes all");
         }
     }
     out
 }
 
 #[test]
-fn scenarios_go_as_they_are_told() {
+fn scenarios_match_their_golden_output() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/scenarios");
     let mut files: Vec<_> = std::fs::read_dir(&folder)
         .expect("the scenarios are there")

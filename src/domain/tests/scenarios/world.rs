@@ -18,18 +18,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringmaster_domain::placement::{Candidate, LevelBy, choose};
+use ringmaster_domain::placement::{BalanceMetric, PlacementCandidate, choose};
 use ringmaster_domain::plan::GracePeriods;
-use ringmaster_domain::query::{self, AccessMode, Page};
+use ringmaster_domain::query::{self, AccessMode, StatPage};
 use ringmaster_domain::response::{Outcome, Stat};
 use ringmaster_domain::terms::{NewContent, NewLock, Operation, Policy, Receipt};
 use ringmaster_domain::{
     BlobId, ClusterId, ClusterTime, Command, CommandResult, CopyId, Epoch, Incarnation, LogEntry, MemoryStore,
-    Permission, Proposal, ReadStore, Rejection, Schema, ServerId, ServerUuid, Stamped, Table, UserId, WallTime, apply,
-    check, command,
+    Permission, Proposal, ReadStore, Rejection, Schema, ServerId, ServerUuid, StampedProposal, Table, UserId, WallTime,
+    apply, check, command,
 };
 
-use crate::scenarios::maintenance::{Prepared, QUESTIONS};
+use crate::scenarios::maintenance::{PreparedRepair, QUERY_VERBS};
 use crate::scenarios::script::{Line, digest, file, number, path, proof};
 
 const WALL_AT_START: u64 = 1_800_000_000_000;
@@ -38,12 +38,12 @@ const WALL_AT_START: u64 = 1_800_000_000_000;
 pub(crate) struct World {
     pub(crate) store: MemoryStore,
     pub(crate) now: u64,
-    pub(crate) patience: GracePeriods,
+    pub(crate) grace_periods: GracePeriods,
     index: u64,
     blobs: u128,
     /// The number of copies that repairs have created.
     pub(crate) copies: u128,
-    pub(crate) prepared: BTreeMap<String, Prepared>,
+    pub(crate) prepared: BTreeMap<String, PreparedRepair>,
 }
 
 impl World {
@@ -56,13 +56,13 @@ impl World {
                 Vec::new()
             }
             "patience" => {
-                self.patience = GracePeriods { lone_ms: number(line.word(0)), out_ms: number(line.word(1)) };
+                self.grace_periods = GracePeriods { lone_ms: number(line.word(0)), out_ms: number(line.word(1)) };
                 Vec::new()
             }
-            "stat" | "ls" | "all" | "locks" | "access" | "session" | "ring" | "count" => self.ask(&line),
-            verb if QUESTIONS.contains(&verb) => self.ask_upkeep(&line),
+            "stat" | "ls" | "all" | "locks" | "access" | "session" | "ring" | "count" => self.run_query(&line),
+            verb if QUERY_VERBS.contains(&verb) => self.maintenance_query(&line),
             _ => {
-                let command = self.upkeep(&line).unwrap_or_else(|| self.command(&line));
+                let command = self.maintenance_command(&line).unwrap_or_else(|| self.command(&line));
                 let operation = line.option("op").map(|id| Operation {
                     user: self.user(line.word(0)),
                     id: id.to_owned(),
@@ -72,21 +72,21 @@ impl World {
                     from: String::new(),
                     shown: Vec::new(),
                 });
-                vec![tell(&self.apply(Proposal { operation, ..Proposal::new(command) }))]
+                vec![format_result(&self.apply(Proposal { operation, ..Proposal::new(command) }))]
             }
         }
     }
 
     fn apply(&mut self, proposal: Proposal) -> CommandResult {
         self.index += 1;
-        let stamped = Stamped { at: ClusterTime(self.now), wall: WallTime(WALL_AT_START + self.now), proposal };
+        let stamped = StampedProposal { at: ClusterTime(self.now), wall: WallTime(WALL_AT_START + self.now), proposal };
         let bytes = LogEntry::from(stamped).encode(Schema::FIRST);
         let read = LogEntry::decode(&bytes).expect("what was written can be read").into_stamped().next();
         let stamped = read.expect("one proposal");
-        let answer = apply(&mut self.store, self.index, &stamped).expect("no fault in memory");
-        let broken = check(&self.store).expect("no fault in memory");
-        assert!(broken.is_empty(), "after {stamped:?}: {broken:?}");
-        answer
+        let result = apply(&mut self.store, self.index, &stamped).expect("no fault in memory");
+        let violations = check(&self.store).expect("no fault in memory");
+        assert!(violations.is_empty(), "after {stamped:?}: {violations:?}");
+        result
     }
 
     fn user(&self, name: &str) -> UserId {
@@ -102,7 +102,7 @@ impl World {
             Some(ids) => ids.split(',').map(|id| ServerId(number(id))).collect(),
             None => {
                 let candidates: Vec<_> =
-                    ring.members().into_iter().map(|at| Candidate::of(at, LevelBy::Files)).collect();
+                    ring.members().into_iter().map(|at| PlacementCandidate::of(at, BalanceMetric::Files)).collect();
                 choose(&candidates, ring.copies, &BTreeMap::new(), &BTreeSet::new(), size, None)
                     .expect("there is a server")
             }
@@ -236,21 +236,21 @@ impl World {
         }
     }
 
-    fn ask(&self, line: &Line<'_>) -> Vec<String> {
+    fn run_query(&self, line: &Line<'_>) -> Vec<String> {
         let store = &self.store;
         let limit = usize::try_from(line.number("limit", 100)).expect("few");
         let user = || self.user(line.word(0));
         match line.verb {
             "stat" => {
-                let answer = query::stat(store, user(), &file(line.word(1))).expect("no fault in memory");
-                vec![answer.map_or_else(|no| refusal(&no), |stat| entry(&stat))]
+                let result = query::stat(store, user(), &file(line.word(1))).expect("no fault in memory");
+                vec![result.map_or_else(|rejection| refusal(&rejection), |stat| entry(&stat))]
             }
             "ls" => {
                 let mut pages = Vec::new();
                 let mut cursor = None;
                 loop {
                     let page = query::list(store, user(), &file(line.word(1)), cursor.as_deref(), limit);
-                    if !turn(page.expect("no fault in memory"), &mut pages, &mut cursor) {
+                    if !append_page(page.expect("no fault in memory"), &mut pages, &mut cursor) {
                         return pages;
                     }
                 }
@@ -260,14 +260,14 @@ impl World {
                 let mut cursor = None;
                 loop {
                     let page = query::all(store, user(), line.option("prefix"), cursor.as_deref(), limit);
-                    if !turn(page.expect("no fault in memory"), &mut pages, &mut cursor) {
+                    if !append_page(page.expect("no fault in memory"), &mut pages, &mut cursor) {
                         return pages;
                     }
                 }
             }
             "locks" => match query::locks(store, user(), None, limit).expect("no fault in memory") {
                 Ok(page) => page.locks.iter().map(|l| format!("#{} {} fence {}", l.file_id, l.path, l.fence)).collect(),
-                Err(no) => vec![refusal(&no)],
+                Err(rejection) => vec![refusal(&rejection)],
             },
             "access" => {
                 let id = ringmaster_domain::FileId(number(line.word(1).trim_start_matches('#')));
@@ -308,7 +308,7 @@ impl World {
 }
 
 /// Appends a page to `lines`, and returns whether another page follows.
-fn turn(page: Result<Page, Rejection>, lines: &mut Vec<String>, cursor: &mut Option<String>) -> bool {
+fn append_page(page: Result<StatPage, Rejection>, lines: &mut Vec<String>, cursor: &mut Option<String>) -> bool {
     match page {
         Ok(page) => {
             lines.extend(page.stats.iter().map(entry));
@@ -316,8 +316,8 @@ fn turn(page: Result<Page, Rejection>, lines: &mut Vec<String>, cursor: &mut Opt
             *cursor = page.next;
             cursor.is_some()
         }
-        Err(no) => {
-            lines.push(refusal(&no));
+        Err(rejection) => {
+            lines.push(refusal(&rejection));
             false
         }
     }
@@ -336,12 +336,12 @@ fn entry(stat: &Stat) -> String {
     line + &format!(" [{:?}]", stat.access).to_lowercase()
 }
 
-fn refusal(no: &Rejection) -> String {
-    format!("! {:?}: {}", no.kind, no.detail)
+fn refusal(rejection: &Rejection) -> String {
+    format!("! {:?}: {}", rejection.kind, rejection.detail)
 }
 
-fn tell(answer: &CommandResult) -> String {
-    match answer {
+fn format_result(result: &CommandResult) -> String {
+    match result {
         Ok(Outcome::Done | Outcome::Version { .. } | Outcome::Inode { .. } | Outcome::Handle { .. }) => {
             "done".to_owned()
         }
@@ -365,6 +365,6 @@ fn tell(answer: &CommandResult) -> String {
         Ok(Outcome::Upload { upload_id, offset, expires_at }) => {
             format!("upload {upload_id} at byte {offset} until +{}", expires_at.0 - WALL_AT_START)
         }
-        Err(no) => refusal(no),
+        Err(rejection) => refusal(rejection),
     }
 }

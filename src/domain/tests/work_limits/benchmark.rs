@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ringmaster_domain::iam::{Action, Context};
+use ringmaster_domain::iam::{Action, ConditionContext};
 use ringmaster_domain::posix::ChildRef;
-use ringmaster_domain::rows::Statement;
-use ringmaster_domain::terms::{FileRef, Policy, Replace};
+use ringmaster_domain::rows::PolicyStatement;
+use ringmaster_domain::terms::{FileRef, Policy, ReplaceConditions};
 use ringmaster_domain::{
-    AccessKey, Command, FileId, Overlay, Permission, Permit, Proposal, Schema, Stamped, Version, WallTime, apply,
-    command, query,
+    AccessKey, Command, FileId, Permission, Permit, Proposal, Schema, StampedProposal, StoreOverlay, Version, WallTime,
+    apply, command, query,
 };
 
 use crate::cluster::{ADA, BOB, Cluster, at, file};
@@ -34,7 +34,7 @@ fn cpu_time() -> Duration {
 struct Results(BTreeMap<(u64, &'static str), (Duration, String)>);
 
 impl Results {
-    fn measure<T>(&mut self, limit: u64, name: &'static str, run: impl Fn() -> query::Asked<T>) {
+    fn measure<T>(&mut self, limit: u64, name: &'static str, run: impl Fn() -> query::QueryResult<T>) {
         let timed = |_| {
             let start = cpu_time();
             let refusal = run().expect("no fault").err();
@@ -47,12 +47,12 @@ impl Results {
 
 /// Each policy uses the whole search limit, and fills the rest of its 20 KiB with the patterns that are slowest to
 /// decode or to compare. None denies anything, so every statement is evaluated.
-fn policies() -> Vec<Vec<Statement>> {
+fn policies() -> Vec<Vec<PolicyStatement>> {
     let searches = [deny(&slow_search()), deny_if("s3:prefix", vec![pattern(&slow_search())])];
     let fillers = [
         deny(&"#?".repeat(9800)),
         deny_if("aws:username", vec![pattern("#"); 4900]),
-        Statement { actions: vec![pattern("*???w*"); 1600], ..deny("#") },
+        PolicyStatement { actions: vec![pattern("*???w*"); 1600], ..deny("#") },
     ];
     searches.iter().flat_map(|search| fillers.iter().map(move |filler| vec![search.clone(), filler.clone()])).collect()
 }
@@ -61,7 +61,8 @@ fn id_of(cluster: &Cluster, path: &str) -> FileId {
     query::stat(&cluster.store, ADA, &file(path)).expect("no fault").expect("it exists").file_id
 }
 
-/// Branch 0 has locked and shared files, branch 1 has free files, and every folder of branch 2 is locked. Returns bob's lease.
+/// Branch 0 has locked and shared files, branch 1 has free files, and every folder of branch 2 is locked. Returns bob's
+/// lease.
 fn populate(cluster: &mut Cluster, groups: usize) -> u64 {
     cluster.must(command::SetPolicy(Policy::default()).into());
     cluster.group("team", &["bob"]);
@@ -104,7 +105,7 @@ fn populate(cluster: &mut Cluster, groups: usize) -> u64 {
 
 fn overwrite(cluster: &mut Cluster, branch: usize) -> Command {
     let write = command::Write::new(BOB, adas(&format!("{}/0", deep(branch))), cluster.content());
-    command::Write { replace: Some(Replace::default()), ..write }.into()
+    command::Write { replace: Some(ReplaceConditions::default()), ..write }.into()
 }
 
 fn proposals(cluster: &mut Cluster, lease: u64) -> Vec<(&'static str, Proposal)> {
@@ -119,7 +120,7 @@ fn proposals(cluster: &mut Cluster, lease: u64) -> Vec<(&'static str, Proposal)>
         described: None,
         tags: None,
         precondition: None,
-        replace: Some(Replace::default()),
+        replace: Some(ReplaceConditions::default()),
         replace_directory: false,
         version: None,
         acl: None,
@@ -164,7 +165,7 @@ fn proposals(cluster: &mut Cluster, lease: u64) -> Vec<(&'static str, Proposal)>
         key: source.strip_prefix("/b/").map(str::to_owned),
         version: None,
         actions: vec![Action::PutObject, Action::PutNewObjectTagging],
-        context: Some(Context::default()),
+        context: Some(ConditionContext::default()),
         is_delegated: false,
     };
     let put =
@@ -181,7 +182,7 @@ fn measure_pages(results: &mut Results, mut cluster: Cluster) {
     }
     let (store, folder, now) = (&cluster.store, deep(0), cluster.time());
     let (id, locked) = (id_of(&cluster, &folder), format!("{}/0", deep(2)));
-    let wanted = query::Wanted { prefix: String::new(), delimiter: None, after: String::new(), limit: 1000 };
+    let wanted = query::ObjectListQuery { prefix: String::new(), delimiter: None, after: String::new(), limit: 1000 };
     results.measure(PAGE_MS, "changes", || query::changes(store, BOB, &named("/b"), Some(start), now, 1000));
     results.measure(PAGE_MS, "list", || query::list(store, BOB, &named(&folder), None, 1000));
     results.measure(PAGE_MS, "list for a mount", || query::inodes(store, BOB, id, "", 1000));
@@ -189,7 +190,7 @@ fn measure_pages(results: &mut Results, mut cluster: Cluster) {
     results.measure(PAGE_MS, "versions", || query::versions(store, BOB, &named(&locked), None, 1000));
     results.measure(PAGE_MS, "shares", || query::shared(store, BOB, None, 1000));
     results.measure(PAGE_MS, "locks", || query::locks(store, BOB, None, 1000));
-    results.measure(PAGE_MS, "locks on a path", || query::standing(store, BOB, &adas(&locked)));
+    results.measure(PAGE_MS, "locks on a path", || query::lock_state(store, BOB, &adas(&locked)));
     results.measure(PAGE_MS, "keys", || query::access_keys(store, BOB, now).map(Ok));
     for name in ["search", "all"] {
         let page = |cursor: Option<&str>| match name {
@@ -209,12 +210,12 @@ fn measure_all(results: &mut Results, groups: usize) {
     let mut cluster = Cluster::with_shared_bucket(Schema::SECOND);
     let lease = populate(&mut cluster, groups);
     // Schema 3 refuses to take so many nested locks, but an upgraded cluster can have them.
-    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+    cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) }.into());
     for policy in policies() {
         cluster.set_policy(policy);
         for (name, proposal) in proposals(&mut cluster, lease) {
-            let stamped = Stamped { at: cluster.time(), wall: WallTime(cluster.now), proposal };
-            results.measure(COMMAND_MS, name, || apply(&mut Overlay::new(&cluster.store), 0, &stamped));
+            let stamped = StampedProposal { at: cluster.time(), wall: WallTime(cluster.now), proposal };
+            results.measure(COMMAND_MS, name, || apply(&mut StoreOverlay::new(&cluster.store), 0, &stamped));
         }
         measure_pages(results, cluster.clone());
     }

@@ -16,7 +16,7 @@ fn expensive_renewals_check_their_files_in_turn() {
         let renewed = (0..25).take_while(|_| cluster.run(renewal(lease)).is_ok()).count();
         assert!(expected.contains(&renewed), "{renewed} renewals at {schema:?}");
         assert!(cluster.run(renewal(lease)).is_err(), "a retry does not skip the denied file");
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -45,7 +45,7 @@ fn locks_that_are_too_expensive_to_check_block_a_new_share_but_no_revocation() {
         assert_eq!(cluster.delete("/b/0").map_err(|it| it.kind), Err(RejectionKind::Locked));
         cluster.must(command::Unshare { user: ADA, file: file("/b"), with: "bob".to_owned() }.into());
         cluster.must(write_share("/b", "bob"));
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -59,11 +59,11 @@ fn a_lease_on_files_with_many_ranges_ends_in_steps() {
     cluster.must(command::EndLease { user: BOB, lease }.into());
     assert_eq!(locked(&cluster), 20);
     assert!(cluster.run(renewal(lease)).is_err() && cluster.run(range_lock(lease, files[0], 0)).is_err());
-    cluster.sound();
+    cluster.assert_consistent();
     cluster.now += 1;
     cluster.must(command::Expire { limit: 500 }.into());
     assert_eq!(locked(&cluster), 0);
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]

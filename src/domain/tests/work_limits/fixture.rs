@@ -1,9 +1,9 @@
 //! Deep folders, many locks and expensive policies in ada's bucket `/b`.
 
-use ringmaster_domain::iam::{Syntax, compile_pattern};
-use ringmaster_domain::query::{self, ChangePage, Changes, FeedPosition};
+use ringmaster_domain::iam::{PatternSyntax, compile_pattern};
+use ringmaster_domain::query::{self, ChangePage, FeedPosition, FeedReadResult};
 use ringmaster_domain::rows::{
-    BucketChange, BucketPolicy, ConditionTest, Effect, Pattern, PolicyCondition, RangeLock, Statement,
+    BucketChange, BucketPolicy, ConditionTest, PolicyCondition, PolicyEffect, PolicyPattern, PolicyStatement, RangeLock,
 };
 use ringmaster_domain::terms::{FileRef, NewLock, PathRef};
 use ringmaster_domain::{
@@ -25,13 +25,13 @@ pub(crate) fn named(path: &str) -> FileRef {
     FileRef::Path(adas(path))
 }
 
-pub(crate) fn pattern(text: &str) -> Pattern {
-    compile_pattern(text, Syntax { wildcards: true, variables: false }).expect("it has no variables")
+pub(crate) fn pattern(text: &str) -> PolicyPattern {
+    compile_pattern(text, PatternSyntax { wildcards: true, variables: false }).expect("it has no variables")
 }
 
-pub(crate) fn deny(resource: &str) -> Statement {
-    Statement {
-        effect: Effect::Deny,
+pub(crate) fn deny(resource: &str) -> PolicyStatement {
+    PolicyStatement {
+        effect: PolicyEffect::Deny,
         everybody: true,
         principals: Vec::new(),
         not_principals: false,
@@ -43,9 +43,9 @@ pub(crate) fn deny(resource: &str) -> Statement {
     }
 }
 
-pub(crate) fn deny_if(key: &str, patterns: Vec<Pattern>) -> Statement {
+pub(crate) fn deny_if(key: &str, patterns: Vec<PolicyPattern>) -> PolicyStatement {
     let (key, test) = (key.to_owned(), ConditionTest::Text { patterns });
-    Statement {
+    PolicyStatement {
         conditions: vec![PolicyCondition { key, test, negated: false, for_all: false, if_absent: false }],
         ..deny("*")
     }
@@ -86,7 +86,7 @@ impl Cluster {
     pub(crate) fn with_shared_bucket(schema: Schema) -> Self {
         let mut cluster = Self::new();
         for to in [Schema::SECOND, schema] {
-            cluster.must(command::RaiseSchema { to: command::Raised(to) }.into());
+            cluster.must(command::RaiseSchema { to: command::TargetSchema(to) }.into());
         }
         cluster.mkdir("/b");
         cluster.must(write_share("/b", "bob"));
@@ -94,7 +94,7 @@ impl Cluster {
         cluster
     }
 
-    pub(crate) fn set_policy(&mut self, statements: Vec<Statement>) {
+    pub(crate) fn set_policy(&mut self, statements: Vec<PolicyStatement>) {
         let to = Some(BucketPolicy { text: "{}".to_owned(), bucket: "b".to_owned(), statements });
         self.must(command::SetBucket { user: ADA, bucket: file("/b"), change: BucketChange::Policy { to } }.into());
     }
@@ -139,7 +139,7 @@ impl Cluster {
     /// Bob's page of the changes in `/b`.
     pub(crate) fn changes(&self, from: Option<FeedPosition>) -> ChangePage {
         match query::changes(&self.store, BOB, &named("/b"), from, self.time(), 1000) {
-            Ok(Ok(Changes::Page(page))) => page,
+            Ok(Ok(FeedReadResult::Page(page))) => page,
             other => panic!("{other:?} is not a page"),
         }
     }

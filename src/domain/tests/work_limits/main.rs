@@ -1,5 +1,5 @@
-//! The work of commands and pages under the worst legal input. This is a program of its own, so that the benchmark is quick to
-//! build with optimisation.
+//! The work of commands and pages under the worst legal input. This is a program of its own, so that the benchmark is
+//! quick to build with optimisation.
 
 #![allow(clippy::disallowed_types, reason = "tests are not replicated")]
 

@@ -1,20 +1,21 @@
-//! Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is copied.
+//! Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is
+//! copied.
 
 use std::path::Path;
 
 use super::sidecars::sidecar_in;
-use crate::store::layout::{Layout, blob_in, leaves, shards};
+use crate::store::layout::{BlobStoreLayout, blob_in, leaves, shards};
 use crate::store::recovery::files_of;
-use crate::store::{Store, StoreError, disk};
+use crate::store::{BlobStore, BlobStoreError, disk};
 use ringmaster_platform::fs;
 
-impl Store {
+impl BlobStore {
     /// Durably moves the files of format 1 below `root` into the current layout. Call it before opening the store.
     ///
     /// # Errors
     /// `Full` or `Io`. Each file is then at either its old or its new path.
-    pub(crate) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
-        let layout = Layout::new(root);
+    pub(crate) fn migrate_layout(root: &Path) -> Result<(), BlobStoreError> {
+        let layout = BlobStoreLayout::new(root);
         for shard in shards() {
             let dir = layout.shard(shard);
             let old: Vec<_> =
@@ -30,10 +31,10 @@ impl Store {
                     }
                 }
             }
-            leaves().try_for_each(|leaf| layout.fence.names(&layout.leaf(shard, leaf))?.sync())?;
+            leaves().try_for_each(|leaf| layout.fence.open_dir(&layout.leaf(shard, leaf))?.sync())?;
             // A directory that holds unrelated files is left in place.
             old.iter().for_each(|leaf| _ = fs::remove_dir(leaf));
-            layout.fence.names(&dir)?.sync()?;
+            layout.fence.open_dir(&dir)?.sync()?;
         }
         Ok(())
     }

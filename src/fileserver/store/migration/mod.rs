@@ -17,11 +17,11 @@ mod tests;
 
 use std::sync::Arc;
 
-use super::Store;
+use super::BlobStore;
 
-pub(super) use self::sidecars::OldLeaves;
+pub(super) use self::sidecars::SidecarLeaves;
 
-impl Store {
+impl BlobStore {
     /// Runs the online steps until `stop` returns true. Call it after [`Self::count`]. Returns false if packing failed,
     /// which may leave a copy stored twice until a retry.
     pub(crate) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) -> bool {

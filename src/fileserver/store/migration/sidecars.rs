@@ -17,25 +17,25 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::store::fence::Names;
+use crate::store::fence::DirSyncHandle;
 use crate::store::layout::{MAX_LEAVES, position, shards};
-use crate::store::reader::CopyFile;
-use crate::store::trailer::{self, RECORD_BYTES, Trailer, TrailerError};
-use crate::store::{CopyRecord, Store, StoreError, disk};
+use crate::store::reader::CopyFileHandle;
+use crate::store::trailer::{self, BlobTrailer, RECORD_BYTES, TrailerError};
+use crate::store::{BlobStore, BlobStoreError, CopyRecord, disk};
 use ringmaster_platform::fs::{self, DirEntry, File};
 use ringmaster_types::BlobId;
 
 /// The leaf directories that may hold sidecars. Other directories are not checked for them.
-pub(in crate::store) struct OldLeaves(Vec<[AtomicBool; MAX_LEAVES]>);
+pub(in crate::store) struct SidecarLeaves(Vec<[AtomicBool; MAX_LEAVES]>);
 
-impl OldLeaves {
+impl SidecarLeaves {
     /// Assumes that every directory may hold sidecars until it is listed.
     pub(in crate::store) fn unknown() -> Self {
         Self(shards().map(|_| std::array::from_fn(|_| AtomicBool::new(true))).collect())
     }
 
     /// Clears a directory's flag if its listing has no sidecar.
-    pub(in crate::store) fn note(&self, (shard, leaf): (u8, u8), entries: &[DirEntry]) {
+    pub(in crate::store) fn update(&self, (shard, leaf): (u8, u8), entries: &[DirEntry]) {
         if entries.iter().all(|entry| sidecar_in(entry).is_none()) {
             self.0[usize::from(shard)][usize::from(leaf)].store(false, Ordering::Release);
         }
@@ -51,9 +51,12 @@ pub(super) fn sidecar_in(entry: &DirEntry) -> Option<BlobId> {
     BlobId::parse(entry.file_name().to_str()?.strip_suffix(".sum")?)
 }
 
-impl Store {
+impl BlobStore {
     /// Opens a copy through its sidecar. `None` if it has none; a file opened after that must have a trailer.
-    pub(in crate::store) fn open_old(&self, blob_id: BlobId) -> Result<Option<CopyFile>, StoreError> {
+    pub(in crate::store) fn open_with_sidecar(
+        &self,
+        blob_id: BlobId,
+    ) -> Result<Option<CopyFileHandle>, BlobStoreError> {
         let Some(sidecar) = self.open_sidecar(blob_id).transpose() else { return Ok(None) };
         let data = self.open_data(blob_id)?;
         // The data may be that of a new copy, unless the sidecar is still there.
@@ -63,35 +66,39 @@ impl Store {
         let trailer = sidecar.map_err(|error| self.trailer_failed(blob_id, None, error))?;
         let CopyRecord { copy_id, size, .. } = trailer.record;
         let length = data.metadata().map_err(disk::failed("cannot stat", &self.layout.data(blob_id)))?.len();
-        if length.checked_sub(size).is_none_or(|behind| behind > trailer::length_for(size)) {
-            return Err(self.damage(blob_id, Some(copy_id), format!("it has {length} bytes, expected {size}")));
+        if length.checked_sub(size).is_none_or(|excess| excess > trailer::length_for(size)) {
+            return Err(self.record_damage(blob_id, Some(copy_id), format!("it has {length} bytes, expected {size}")));
         }
-        Ok(Some(CopyFile { data, trailer }))
+        Ok(Some(CopyFileHandle { data, trailer }))
     }
 
     /// The size of a blob whose file has `length` bytes; `None` if it has no sidecar.
-    pub(in crate::store) fn size_in_old(&self, blob_id: BlobId, length: u64) -> Option<u64> {
+    pub(in crate::store) fn size_from_sidecar(&self, blob_id: BlobId, length: u64) -> Option<u64> {
         Some(self.open_sidecar(blob_id).transpose()?.map_or(length, |sidecar| sidecar.record.size))
     }
 
     /// Durably removes a blob's sidecar from `dir`. The caller holds the shard's lock.
-    pub(in crate::store) fn clear_old(&self, blob_id: BlobId, names: &Names<'_>) -> Result<(), StoreError> {
-        if self.old.contains(position(blob_id)) && disk::remove(&self.sidecar(blob_id))? {
-            names.sync()?;
+    pub(in crate::store) fn unlink_sidecar(
+        &self,
+        blob_id: BlobId,
+        dir: &DirSyncHandle<'_>,
+    ) -> Result<(), BlobStoreError> {
+        if self.sidecar_leaves.contains(position(blob_id)) && disk::remove(&self.sidecar(blob_id))? {
+            dir.sync()?;
         }
         Ok(())
     }
 
     pub(in crate::store) fn has_sidecar(&self, blob_id: BlobId) -> bool {
-        self.old.contains(position(blob_id)) && fs::exists(self.sidecar(blob_id))
+        self.sidecar_leaves.contains(position(blob_id)) && fs::exists(self.sidecar(blob_id))
     }
 
     pub(super) fn sidecar(&self, blob_id: BlobId) -> PathBuf {
         self.layout.data(blob_id).with_extension("sum")
     }
 
-    fn open_sidecar(&self, blob_id: BlobId) -> Result<Option<Trailer>, TrailerError> {
-        if !self.old.contains(position(blob_id)) {
+    fn open_sidecar(&self, blob_id: BlobId) -> Result<Option<BlobTrailer>, TrailerError> {
+        if !self.sidecar_leaves.contains(position(blob_id)) {
             return Ok(None);
         }
         let file = match File::open(self.sidecar(blob_id)) {
@@ -102,6 +109,6 @@ impl Store {
         if file.metadata()?.len() != trailer::length_for(record.size) {
             return Err(TrailerError::Damaged("its sidecar has the wrong length"));
         }
-        Ok(Some(Trailer::at(Arc::new(file), RECORD_BYTES as u64, record)))
+        Ok(Some(BlobTrailer::at(Arc::new(file), RECORD_BYTES as u64, record)))
     }
 }

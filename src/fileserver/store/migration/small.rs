@@ -6,20 +6,20 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::store::layout::{position, positions};
-use crate::store::packs::{Outcome, Packed};
-use crate::store::{Shard, Store, StoreError};
+use crate::store::packs::{PackSyncOutcome, PackedCopy};
+use crate::store::{BlobShardState, BlobStore, BlobStoreError};
 use ringmaster_platform::hashing::sha256;
 use ringmaster_types::BlobId;
 
 /// Each batch blocks writes to its shard, for an estimated quarter of a second on a spinning disk.
-const AT_ONCE: usize = 8;
+const COPIES_PER_SYNC: usize = 8;
 
-impl Store {
+impl BlobStore {
     /// Packs the small files that [`Self::count`] found, until `stop` returns true. Returns the number packed.
     ///
     /// # Errors
     /// `Full`, `Refused`, `Unready` or `Io`. The remaining copies are served from their files.
-    pub(super) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
+    pub(super) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, BlobStoreError> {
         let mut failure = None;
         for (shard, leaf) in positions() {
             if stop() || !self.shard(shard).has_small[usize::from(leaf)] {
@@ -31,21 +31,22 @@ impl Store {
                 if self.is_packed(self.data_bytes(blob_id).unwrap_or(0)) {
                     small.push(blob_id);
                 } else if let Some(packed) = self.packs.head(blob_id)? {
-                    // An interrupted move is finished even if `pack_below` was lowered, or the copy would stay here twice.
+                    // An interrupted move is finished even if `pack_below` was lowered, or the copy would stay here
+                    // twice.
                     match self.open_file(blob_id) {
                         Ok(file) if file.trailer.record == packed => small.push(blob_id),
-                        Err(error @ StoreError::Io { .. }) => failure = Some(error),
+                        Err(error @ BlobStoreError::Io { .. }) => failure = Some(error),
                         _ => {}
                     }
                 }
             }
-            for some in small.chunks(AT_ONCE).take_while(|_| !stop()) {
-                match self.writing_anew(|| self.repack(some)) {
+            for batch in small.chunks(COPIES_PER_SYNC).take_while(|_| !stop()) {
+                match self.track_new_write(|| self.repack(batch)) {
                     Ok(()) => {}
-                    Err(of_all @ (StoreError::Full | StoreError::Refused(_) | StoreError::Unready)) => {
-                        return Err(of_all);
+                    Err(fatal @ (BlobStoreError::Full | BlobStoreError::Refused(_) | BlobStoreError::Unready)) => {
+                        return Err(fatal);
                     }
-                    Err(of_one) => failure = Some(of_one),
+                    Err(error) => failure = Some(error),
                 }
             }
         }
@@ -53,27 +54,27 @@ impl Store {
     }
 
     /// Packs blobs of one shard. Each move is finished even if others fail, because a packed copy hides its file.
-    fn repack(self: &Arc<Self>, blobs: &[BlobId]) -> Result<(), StoreError> {
+    fn repack(self: &Arc<Self>, blobs: &[BlobId]) -> Result<(), BlobStoreError> {
         let mut shard = self.shard(position(blobs[0]).0);
-        let begun: Vec<_> = blobs.iter().map(|blob_id| self.copy_to_pack(*blob_id)).collect();
-        let end = |(blob_id, begun): (&BlobId, Result<Option<Outcome>, StoreError>)| {
-            begun?.map_or(Ok(()), |written| self.keep_one(&mut shard, *blob_id, &written))
+        let pending: Vec<_> = blobs.iter().map(|blob_id| self.copy_to_pack(*blob_id)).collect();
+        let end = |(blob_id, pending): (&BlobId, Result<Option<PackSyncOutcome>, BlobStoreError>)| {
+            pending?.map_or(Ok(()), |written| self.finish_move(&mut shard, *blob_id, &written))
         };
-        let ended: Vec<_> = blobs.iter().zip(begun).map(end).collect();
+        let ended: Vec<_> = blobs.iter().zip(pending).map(end).collect();
         ended.into_iter().collect()
     }
 
     /// Returns `None` if there is no intact copy to pack. The caller holds the shard's lock.
-    fn copy_to_pack(self: &Arc<Self>, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
-        self.packs.rest(blob_id);
-        match self.read_file(blob_id).and_then(|reader| Ok((reader.record(), reader.all()?))) {
+    fn copy_to_pack(self: &Arc<Self>, blob_id: BlobId) -> Result<Option<PackSyncOutcome>, BlobStoreError> {
+        self.packs.wait_for_blob(blob_id);
+        match self.read_file(blob_id).and_then(|reader| Ok((reader.record(), reader.read_to_end()?))) {
             // Either copy may be the recorded one. The directory erases the other.
             Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {}
             // Write the copy even if it is already packed, because that record may never have been read back.
             Ok((record, bytes)) if sha256(&bytes) == record.sha256 => return self.packs.put(&record, &bytes).map(Some),
-            Ok((record, _)) => _ = self.damage(blob_id, Some(record.copy_id), String::new()),
+            Ok((record, _)) => _ = self.record_damage(blob_id, Some(record.copy_id), String::new()),
             // Damage is reported, and the copy stays until an intact one replaces it.
-            Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
+            Err(BlobStoreError::Missing | BlobStoreError::Damaged { .. } | BlobStoreError::Newer(_)) => {}
             // Returning this read error would mark the disk as refusing writes.
             Err(error) => {
                 tracing::warn!(%blob_id, %error, "cannot read a small copy: the next start tries to pack it again")
@@ -84,11 +85,16 @@ impl Store {
 
     /// Keeps the packed copy if it reads back correctly, and otherwise the file. Pages shared with other records may
     /// come from the page cache; the scrubber checks those on disk.
-    fn keep_one(&self, shard: &mut Shard, blob_id: BlobId, written: &Outcome) -> Result<(), StoreError> {
-        self.packs.settle(written)?;
-        let read = |packed: Packed| packed.read(true).map_err(|what| StoreError::Damaged { blob_id, what });
-        if let Err(error) = self.packs.find(blob_id).and_then(|packed| read(packed.ok_or(StoreError::Missing)?)) {
-            self.packs.delete(blob_id)?.map(|outcome| self.packs.settle(&outcome)).transpose()?;
+    fn finish_move(
+        &self,
+        shard: &mut BlobShardState,
+        blob_id: BlobId,
+        written: &PackSyncOutcome,
+    ) -> Result<(), BlobStoreError> {
+        self.packs.wait_durable(written)?;
+        let read = |packed: PackedCopy| packed.read(true).map_err(|what| BlobStoreError::Damaged { blob_id, what });
+        if let Err(error) = self.packs.find(blob_id).and_then(|packed| read(packed.ok_or(BlobStoreError::Missing)?)) {
+            self.packs.delete(blob_id)?.map(|outcome| self.packs.wait_durable(&outcome)).transpose()?;
             return Err(error);
         }
         self.repacked.fetch_add(1, Ordering::SeqCst);
@@ -126,21 +132,24 @@ mod tests {
         dir
     }
 
-    fn counted(dir: &Path) -> Arc<Store> {
+    fn counted(dir: &Path) -> Arc<BlobStore> {
         let store = open_packing(dir, PACK_BELOW);
         store.count(|| false).expect("counted");
         store
     }
 
-    fn expect_all(store: &Arc<Store>) {
+    fn expect_all(store: &Arc<BlobStore>) {
         for number in 0..BLOBS {
             assert_eq!(store.head(id(number)).expect("it is there").copy_id, CopyId(number + 1));
-            assert_eq!(store.read(id(number)).expect("it is there").all().expect("it is sound"), content(number));
+            assert_eq!(
+                store.read(id(number)).expect("it is there").read_to_end().expect("it is sound"),
+                content(number)
+            );
         }
     }
 
     #[test]
-    fn what_is_half_packed_is_served_and_gone_on_with() {
+    fn partial_migration_is_served_and_resumed() {
         let dir = in_files();
         let store = counted(dir.path());
         let before = store.totals();
@@ -161,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_opened_keeps_no_other_one_out_of_the_packs() {
+    fn unreadable_file_does_not_block_packing() {
         let dir = in_files();
         let store = counted(dir.path());
         let first = store.layout.data(id(0));
@@ -172,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_its_pack_does_not_give_back_stays_in_its_files() {
+    fn keeps_file_if_packed_copy_fails_read_back() {
         let dir = in_files();
         let store = counted(dir.path());
         let written = store.copy_to_pack(id(9)).expect("written").expect("it is sound");
         let segments = files_of(&store.layout.packs).expect("listed");
         let segment = segments.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
         flip(&segment.expect("there is one"), 500, 0);
-        store.keep_one(&mut store.shard(1), id(9), &written).expect_err("it is damaged there");
+        store.finish_move(&mut store.shard(1), id(9), &written).expect_err("it is damaged there");
         expect_all(&store);
         assert!(!store.has_damage_to_report());
     }
@@ -189,12 +198,15 @@ mod tests {
         let dir = in_files();
         let store = counted(dir.path());
         let other = crate::store::CopyRecord { copy_id: CopyId(999), ..store.head(id(9)).expect("it is there") };
-        store.packs.settle(&store.packs.put(&other, &content(9)).expect("written")).expect("synced");
+        store.packs.wait_durable(&store.packs.put(&other, &content(9)).expect("written")).expect("synced");
         let segments = files_of(&store.layout.packs).expect("listed");
         let segment = segments.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
         flip(&segment.expect("there is one"), 500, 0);
         store.migrate_small(|| false).expect("packed");
-        assert_eq!(store.read_file(id(9)).and_then(|reader| reader.all()).expect("the file is kept"), content(9));
+        assert_eq!(
+            store.read_file(id(9)).and_then(|reader| reader.read_to_end()).expect("the file is kept"),
+            content(9)
+        );
     }
 
     #[test]
@@ -202,7 +214,7 @@ mod tests {
         let dir = in_files();
         let store = counted(dir.path());
         let other = crate::store::CopyRecord { copy_id: CopyId(999), ..store.head(id(9)).unwrap() };
-        store.packs.settle(&store.packs.put(&other, &content(9)).unwrap()).unwrap();
+        store.packs.wait_durable(&store.packs.put(&other, &content(9)).unwrap()).unwrap();
         store.migrate_small(|| false).unwrap();
         assert!(store.delete(id(9), CopyId(999)).unwrap());
         expect_all(&store);
@@ -214,10 +226,10 @@ mod tests {
         let store = counted(dir.path());
         let (hidden, before) = (store.head(id(9)).unwrap(), store.totals());
         let other = crate::store::CopyRecord { copy_id: CopyId(999), ..hidden };
-        store.packs.settle(&store.packs.put(&other, &content(9)).unwrap()).unwrap();
+        store.packs.wait_durable(&store.packs.put(&other, &content(9)).unwrap()).unwrap();
         assert!(store.delete(id(9), hidden.copy_id).unwrap());
         assert_eq!((store.head(id(9)).unwrap(), store.totals()), (other, before));
-        assert!(matches!(store.read_file(id(9)), Err(StoreError::Missing)));
+        assert!(matches!(store.read_file(id(9)), Err(BlobStoreError::Missing)));
     }
 
     #[test]
@@ -226,7 +238,7 @@ mod tests {
         let store = counted(dir.path());
         let before = store.totals();
         let written = store.copy_to_pack(id(9)).expect("written").expect("it is sound");
-        store.packs.settle(&written).expect("synced");
+        store.packs.wait_durable(&written).expect("synced");
         store.close();
         let store = open_packing(dir.path(), 0);
         store.count(|| false).expect("counted");
@@ -236,16 +248,16 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_a_crash_left_twice_is_one_and_a_damaged_one_is_not_packed() {
+    fn merges_crash_duplicates_and_skips_damaged_copies() {
         let dir = in_files();
         let store = counted(dir.path());
         for number in 1..=3 {
             let written = store.packs.put(&store.head(id(number)).expect("it is there"), &content(number));
-            store.packs.settle(&written.expect("written")).expect("synced");
+            store.packs.wait_durable(&written.expect("written")).expect("synced");
         }
         assert!(store.delete_packed(&[(id(1), CopyId(2))])[0].is_none(), "it has files as well");
         assert!(store.delete(id(1), CopyId(2)).expect("deleted"));
-        assert!(matches!(store.head(id(1)), Err(StoreError::Missing)));
+        assert!(matches!(store.head(id(1)), Err(BlobStoreError::Missing)));
         flip(&store.layout.data(id(7)), 5, 0);
         assert_eq!(store.migrate_small(|| false).expect("packed"), 48);
         assert_eq!((store.totals().1, store.damaged()), (59, 1));

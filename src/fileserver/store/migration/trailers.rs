@@ -11,41 +11,41 @@ use std::time::Duration;
 use super::sidecars::sidecar_in;
 use crate::store::layout::{position, positions};
 use crate::store::recovery::files_of;
-use crate::store::trailer::{self, Trailer, TrailerError};
-use crate::store::{CopyRecord, Store, StoreError, disk};
+use crate::store::trailer::{self, BlobTrailer, TrailerError};
+use crate::store::{BlobStore, BlobStoreError, CopyRecord, disk};
 use ringmaster_platform::fs::File;
 use ringmaster_types::BlobId;
 
 /// Caps the pause between blocks, so that a disk stall does not delay a shutdown as well. An estimate.
-const LONGEST_REST: Duration = Duration::from_millis(100);
+const MAX_BLOCK_PAUSE: Duration = Duration::from_millis(100);
 
-impl Store {
+impl BlobStore {
     /// Adds trailers until `stop` returns true. Returns the number of migrated copies.
     ///
     /// # Errors
     /// `Full`, `Refused` or `Io`. The remaining copies are served through their sidecars.
-    pub(super) fn migrate_large(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
+    pub(super) fn migrate_large(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, BlobStoreError> {
         let (mut copies, mut failure) = (0, None);
-        for at in positions().filter(|at| self.old.contains(*at)).take_while(|_| !stop()) {
+        for at in positions().filter(|at| self.sidecar_leaves.contains(*at)).take_while(|_| !stop()) {
             let leaf = self.layout.leaf(at.0, at.1);
             for blob_id in files_of(&leaf)?.iter().filter_map(sidecar_in).take_while(|_| !stop()) {
                 match self.migrate_copy(blob_id, &stop) {
                     Ok(done) => copies += u64::from(done),
                     // Damage is reported, and the copy stays until an intact one replaces it.
-                    Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
-                    Err(refused @ StoreError::Refused(_)) => return Err(refused),
+                    Err(BlobStoreError::Missing | BlobStoreError::Damaged { .. } | BlobStoreError::Newer(_)) => {}
+                    Err(refused @ BlobStoreError::Refused(_)) => return Err(refused),
                     // Continue even on a full disk: the next trailer may fit in its file's last block, and removing its
                     // sidecar frees space.
                     Err(error) => failure = Some(error),
                 }
             }
-            self.old.note(at, &files_of(&leaf)?);
+            self.sidecar_leaves.update(at, &files_of(&leaf)?);
         }
         failure.map_or(Ok(copies), Err)
     }
 
     /// Returns whether a trailer was added.
-    fn migrate_copy(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, StoreError> {
+    fn migrate_copy(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, BlobStoreError> {
         let path = self.layout.data(blob_id);
         // Open the data first: if the sidecar still exists afterwards, this file is not a new copy.
         let data = match File::options().read(true).write(true).open(&path) {
@@ -54,12 +54,12 @@ impl Store {
             }
             data => data,
         };
-        let Some(old) = self.open_old(blob_id)? else { return Ok(false) };
+        let Some(old) = self.open_with_sidecar(blob_id)? else { return Ok(false) };
         let data = Arc::new(data.map_err(disk::failed("cannot open", &path))?);
-        if !self.read_through(blob_id, stop)? {
+        if !self.verify_chunks(blob_id, stop)? {
             return Ok(false);
         }
-        self.writing_anew(|| self.append_trailer(&data, &old.trailer))?;
+        self.track_new_write(|| self.append_trailer(&data, &old.trailer))?;
         if !matches!(reads_back(data, &old.trailer), Ok(true)) {
             return Err(disk::failed("cannot migrate", &path)(io::Error::other("its trailer cannot be read back")));
         }
@@ -67,18 +67,18 @@ impl Store {
     }
 
     /// Verifies every chunk, using half of the disk's time. Returns false if stopped early.
-    fn read_through(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, StoreError> {
-        let mut reader = self.read_file(blob_id)?.past_cache();
+    fn verify_chunks(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, BlobStoreError> {
+        let mut reader = self.read_file(blob_id)?.bypass_cache();
         while !reader.is_done() && !stop() {
-            let begun = self.clock.monotonic();
+            let started = self.clock.monotonic();
             reader.next_block().failure.map_or(Ok(()), Err)?;
-            std::thread::sleep(self.clock.monotonic().saturating_sub(begun).min(LONGEST_REST));
+            std::thread::sleep(self.clock.monotonic().saturating_sub(started).min(MAX_BLOCK_PAUSE));
         }
         Ok(reader.is_done())
     }
 
     /// Writes page by page, because an old blob may be far larger than an extent.
-    fn append_trailer(&self, data: &File, sidecar: &Trailer) -> Result<(), StoreError> {
+    fn append_trailer(&self, data: &File, sidecar: &BlobTrailer) -> Result<(), BlobStoreError> {
         let CopyRecord { blob_id, copy_id, size, .. } = sidecar.record;
         let path = self.layout.data(blob_id);
         let pages = (0..trailer::pages_of(size)).map(|page| sidecar.read_page(page));
@@ -91,17 +91,19 @@ impl Store {
         self.layout.fence.sync_file(data, &path)
     }
 
-    fn remove_sidecar(&self, blob_id: BlobId) -> Result<(), StoreError> {
+    fn remove_sidecar(&self, blob_id: BlobId) -> Result<(), BlobStoreError> {
         let (shard, leaf) = position(blob_id);
         let _shard = self.shard(shard);
-        self.writing_anew(|| self.clear_old(blob_id, &self.layout.fence.names(&self.layout.leaf(shard, leaf))?))
+        self.track_new_write(|| {
+            self.unlink_sidecar(blob_id, &self.layout.fence.open_dir(&self.layout.leaf(shard, leaf))?)
+        })
     }
 }
 
 /// Whether the trailer on disk matches the sidecar.
-pub(super) fn reads_back(data: Arc<File>, sidecar: &Trailer) -> Result<bool, TrailerError> {
+pub(super) fn reads_back(data: Arc<File>, sidecar: &BlobTrailer) -> Result<bool, TrailerError> {
     data.forget_cached(0, 0);
-    let written = Trailer::open(data, sidecar.record.blob_id)?;
+    let written = BlobTrailer::open(data, sidecar.record.blob_id)?;
     for page in 0..trailer::pages_of(sidecar.record.size) {
         if written.read_page(page)? != sidecar.read_page(page)? {
             return Ok(false);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::super::{CopyRecord, StoreError};
-use super::record::{HEAD, Kind};
-use super::segments::Segments;
+use super::super::{BlobStoreError, CopyRecord};
+use super::record::{HEADER_BYTES, PackRecordKind};
+use super::segments::SegmentFiles;
 use ringmaster_types::{BlobId, CopyId};
 
 /// A copy as a file holds it.
@@ -41,15 +41,15 @@ pub struct SegmentOnDisk {
 pub(in super::super) fn packed_copies(
     packs: &Path,
     only: Option<BlobId>,
-) -> Result<(Vec<CopyOnDisk>, Vec<SegmentOnDisk>), StoreError> {
+) -> Result<(Vec<CopyOnDisk>, Vec<SegmentOnDisk>), BlobStoreError> {
     let (mut copies, mut files) = (BTreeMap::<BlobId, CopyOnDisk>::new(), Vec::new());
-    for segments in Segments::all_in(packs)? {
+    for segments in SegmentFiles::all_in(packs)? {
         let numbers = segments.numbers()?;
         for &segment in &numbers {
             let path = segments.path(segment);
             let (mut has_sound_record, mut has_bad_record) = (false, false);
             // A segment that cannot be read holds no copies.
-            let scan = segments.each::<StoreError>(segment, 0, false, |place, head, bytes| {
+            let scan = segments.scan_records::<BlobStoreError>(segment, 0, false, |place, head, bytes| {
                 let CopyRecord { blob_id, copy_id, size, .. } = head.copy;
                 if only.is_some_and(|only| only != blob_id) {
                     return Ok(());
@@ -57,13 +57,13 @@ pub(in super::super) fn packed_copies(
                 let (copy_id, is_intact) = (Some(copy_id), crc32c::crc32c(bytes) == head.crc);
                 *(if is_intact { &mut has_sound_record } else { &mut has_bad_record }) = true;
                 let earlier = copies.get(&blob_id);
-                if head.kind == Kind::Deleted {
+                if head.kind == PackRecordKind::Deleted {
                     if earlier.is_some_and(|earlier| earlier.copy_id == copy_id) {
                         copies.remove(&blob_id);
                     }
                 } else if is_intact || earlier.is_none_or(|earlier| !earlier.is_intact) {
                     let has_older_record = earlier.is_some_and(|earlier| earlier.is_intact);
-                    let start = u64::from(place.offset) + HEAD as u64;
+                    let start = u64::from(place.offset) + HEADER_BYTES as u64;
                     let (path, range) = (path.clone(), start..start + size);
                     copies.insert(
                         blob_id,

@@ -14,18 +14,18 @@ use anyhow::{Context as _, ensure};
 use parking_lot::MutexGuard;
 
 use super::super::recovery::files_of;
-use super::super::{CopyRecord, StoreError, disk};
-use super::Packs;
-use super::index::{Coverage, Live, Row, records_per_write};
-use super::record::{Kind, Place};
-use super::segments::{FileState, parse_number, parse_salt, step_bytes};
-use crate::hooks::{Bug, FileReliedOn, RarePath, SegmentUnlinked, tuned_count};
+use super::super::{BlobStoreError, CopyRecord, disk};
+use super::PackStore;
+use super::index::{PackIndexRow, SegmentCoverage, SegmentUsage, records_per_write};
+use super::record::{PackRecordKind, SegmentPosition};
+use super::segments::{SegmentFileState, parse_number, parse_salt, step_bytes};
+use crate::hooks::{FileReliedOn, FileServerBug, FileServerRarePath, SegmentUnlinked, tuned_count};
 use ringmaster_platform::fs;
 use ringmaster_types::simulation::observe;
 use ringmaster_types::{BlobId, CopyId};
 
 /// `packs/release-00000007` asks the file server to release that segment.
-const REQUEST: &str = "release-";
+const RELEASE_REQUEST_PREFIX: &str = "release-";
 
 /// Segments read by one call, so that other work gets the disk in between.
 fn segments_per_call() -> usize {
@@ -34,9 +34,9 @@ fn segments_per_call() -> usize {
 
 /// The results of this process's segment examinations.
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(super) struct SegmentFindings {
     /// The retained segments, each with the state of its file when it was read.
-    retained: BTreeMap<u32, Option<FileState>>,
+    retained: BTreeMap<u32, Option<SegmentFileState>>,
     /// Segments to be examined again.
     due: BTreeSet<u32>,
     /// Segments with live copies whose file is missing or too short, with the length that is left.
@@ -47,8 +47,8 @@ pub(super) struct Findings {
     is_complete: bool,
 }
 
-impl Packs {
-    fn findings(&self) -> MutexGuard<'_, Findings> {
+impl PackStore {
+    fn findings(&self) -> MutexGuard<'_, SegmentFindings> {
         self.findings.lock()
     }
 
@@ -72,9 +72,9 @@ impl Packs {
         self.findings().retained.contains_key(&segment)
     }
 
-    /// Whether a record that the index has not applied, such as a deletion, may follow the blob's copy. It would win once it
-    /// is read.
-    pub(in super::super) fn may_be_overruled(&self, blob_id: BlobId) -> Result<bool, StoreError> {
+    /// Whether a record that the index has not applied, such as a deletion, may follow the blob's copy. It would win
+    /// once it is read.
+    pub(in super::super) fn may_be_overruled(&self, blob_id: BlobId) -> Result<bool, BlobStoreError> {
         let Some(row) = self.index.get(&self.segments, blob_id)? else { return Ok(false) };
         let segment = row.place.segment;
         let (is_recovered, findings) = (self.must_be_emptied(segment), self.findings());
@@ -97,14 +97,14 @@ impl Packs {
     }
 
     /// Checks that every segment with live copies exists and is long enough. It reads no file.
-    pub(in super::super) fn check_segments(&self) -> Result<(), StoreError> {
+    pub(in super::super) fn check_segments(&self) -> Result<(), BlobStoreError> {
         let (mut short, mut changed) = (BTreeMap::new(), Vec::new());
         for (segment, live) in self.index.rows() {
             let state = self.segments.state(segment)?;
             let length = state.map_or(0, |state| state.length);
             // Compaction may have emptied and unlinked it meanwhile.
             if length < live.coverage.map_or(live.length, |known| known.end) && self.index.live(segment).copies > 0 {
-                RarePath::SegmentCutOff.reached();
+                FileServerRarePath::SegmentCutOff.reached();
                 self.stop_writing_to(segment);
                 short.insert(segment, length);
             }
@@ -127,15 +127,16 @@ impl Packs {
     }
 
     /// Whether the record is in a part of its segment that the last check found missing, and that has not come back.
-    pub(super) fn is_cut_off(&self, row: &Row) -> bool {
+    pub(super) fn is_cut_off(&self, row: &PackIndexRow) -> bool {
         let (segment, end) = (row.place.segment, u64::from(row.place.offset) + row.head.length());
         let was_cut_off = self.findings().short.get(&segment).is_some_and(|length| *length < end);
         was_cut_off && !matches!(self.segments.state(segment), Ok(Some(state)) if state.length >= end)
     }
 
-    /// Examines a few of the segments of which the index knows nothing, so that a segment that was put back is served at once.
+    /// Examines a few of the segments of which the index knows nothing, so that a segment that was put back is served
+    /// at once.
     pub(super) fn examine_unknown(&self, numbers: &[u32]) {
-        if Bug::NoSegmentExamination.is_injected() {
+        if FileServerBug::NoSegmentExamination.is_injected() {
             return;
         }
         for segment in numbers.iter().filter(|segment| self.index.row_of(**segment).is_none()).take(segments_per_call())
@@ -152,15 +153,15 @@ impl Packs {
     }
 
     /// Unlinks the segments whose copies were all deleted or moved. Returns whether there were any.
-    pub(super) fn remove_empty(&self, numbers: &[u32]) -> Result<bool, StoreError> {
+    pub(super) fn remove_empty(&self, numbers: &[u32]) -> Result<bool, BlobStoreError> {
         let is_empty = |segment: &u32| {
-            if Bug::UnlinkUncountedSegment.is_injected() {
+            if FileServerBug::UnlinkUncountedSegment.is_injected() {
                 return *segment < self.index.through() && self.index.live(*segment).copies == 0;
             }
-            self.is_counted_down(*segment)
+            self.has_only_dead_records(*segment)
                 && !self.is_retained(*segment)
                 && self.examine(*segment)
-                && self.is_counted_down(*segment)
+                && self.has_only_dead_records(*segment)
         };
         let empty: Vec<u32> = numbers.iter().copied().filter(is_empty).collect();
         self.unlink(&empty)?;
@@ -172,7 +173,7 @@ impl Packs {
         &self,
         numbers: &[u32],
         damaged: &mut impl FnMut(&CopyRecord),
-    ) -> Result<bool, StoreError> {
+    ) -> Result<bool, BlobStoreError> {
         self.inherit(numbers.last().copied().unwrap_or(0));
         self.findings().retained.retain(|segment, _| numbers.binary_search(segment).is_ok());
         self.findings().due.retain(|segment| numbers.binary_search(segment).is_ok());
@@ -184,23 +185,23 @@ impl Packs {
             // An older version of the file has the right length, but lacks the last record.
             let live = self.index.live(segment);
             if let Some(known) = live.coverage.filter(|_| live.copies > 0)
-                && !self.segments.has_record_at(Place { segment, offset: known.last as u32 })
+                && !self.segments.has_record_at(SegmentPosition { segment, offset: known.last as u32 })
             {
-                self.sweep(segment.checked_sub(1), segment, &mut *damaged)?;
+                self.scrub_segment(segment.checked_sub(1), segment, &mut *damaged)?;
             }
         }
         if due.is_empty() { self.release_requested() } else { Ok(true) }
     }
 
     /// Whether the index has seen records of this finished segment, and none of them is live any more.
-    fn is_counted_down(&self, segment: u32) -> bool {
-        let was_used = |live: &Live| live.coverage.is_none_or(|known| known.length > 0);
+    fn has_only_dead_records(&self, segment: u32) -> bool {
+        let was_used = |live: &SegmentUsage| live.coverage.is_none_or(|known| known.length > 0);
         segment < self.index.through()
             && self.index.row_of(segment).is_some_and(|live| live.copies == 0 && was_used(&live))
     }
 
     fn is_due(&self, segment: u32) -> bool {
-        if Bug::NoSegmentExamination.is_injected() {
+        if FileServerBug::NoSegmentExamination.is_injected() {
             return false;
         }
         if segment >= self.index.through() && segment > self.inherited() {
@@ -212,8 +213,8 @@ impl Packs {
         drop(findings);
         // A file without any record may be one that is just being restored.
         let has_changed =
-            |known: Coverage| matches!(self.segments.state(segment), Ok(Some(now)) if now.stamp != known.stamp);
-        let is_unexamined = |live: Live| {
+            |known: SegmentCoverage| matches!(self.segments.state(segment), Ok(Some(now)) if now.stamp != known.stamp);
+        let is_unexamined = |live: SegmentUsage| {
             live.coverage.is_some_and(|known| known.stamp == 0 || (known.length == 0 && has_changed(known)))
         };
         is_listed
@@ -223,7 +224,8 @@ impl Packs {
             }
     }
 
-    /// Adds unknown records to the index. Returns whether the whole file is accounted for; otherwise the segment is retained.
+    /// Adds unknown records to the index. Returns whether the whole file is accounted for; otherwise the segment is
+    /// retained.
     fn examine(&self, segment: u32) -> bool {
         let state = self.segments.state(segment).unwrap_or_default();
         let problem = match state.map(|state| self.read_unknown_part(segment, state)) {
@@ -240,7 +242,7 @@ impl Packs {
             return true;
         };
         if findings.retained.insert(segment, state).is_none() {
-            RarePath::SegmentRetained.reached();
+            FileServerRarePath::SegmentRetained.reached();
             tracing::error!(
                 file = %file.display(),
                 problem,
@@ -252,32 +254,35 @@ impl Packs {
     }
 
     /// Returns why the segment has to be retained, if it has to be.
-    fn read_unknown_part(&self, segment: u32, state: FileState) -> Result<Option<&'static str>, StoreError> {
+    fn read_unknown_part(&self, segment: u32, state: SegmentFileState) -> Result<Option<&'static str>, BlobStoreError> {
         // A row of an earlier release has only its count, which is explicit too.
         let Some(known) = self.index.live(segment).coverage else { return Ok(None) };
-        let mut found = if known.has_gaps() { Coverage::default() } else { known };
+        let mut found = if known.has_gaps() { SegmentCoverage::default() } else { known };
         let (mut records, mut has_bad_record) = (Vec::new(), false);
-        let scan = self.segments.each::<StoreError>(segment, found.end as u32, false, |place, head, bytes| {
-            if crc32c::crc32c(bytes) == head.crc {
-                found.add(place, &head);
-                records.push((place, head));
-            } else {
-                has_bad_record = true;
-            }
-            Ok(())
-        })?;
+        let scan =
+            self.segments.scan_records::<BlobStoreError>(segment, found.end as u32, false, |place, head, bytes| {
+                if crc32c::crc32c(bytes) == head.crc {
+                    found.add(place, &head);
+                    records.push((place, head));
+                } else {
+                    has_bad_record = true;
+                }
+                Ok(())
+            })?;
         // Adding known records again would bring deleted copies back each time.
         let has_new_records = found.length > known.length;
         if has_new_records {
             // The index assumes that its records are durable, and a file that was just restored may not be.
-            let file = self.segments.open_one(segment)?.ok_or(StoreError::Missing)?;
+            let file = self.segments.open_segment(segment)?.ok_or(BlobStoreError::Missing)?;
             self.segments.sync(&file, segment)?;
             observe(|| FileReliedOn(self.segments.path(segment)));
-            // A later segment may record the deletion of a recovered copy. The directory can adopt that copy, and a rebuilt
-            // index would lose it unless it is written again.
+            // A later segment may record the deletion of a recovered copy. The directory can adopt that copy, and a
+            // rebuilt index would lose it unless it is written again.
             self.index.begin_recovery(&self.segments, segment)?;
-            records.chunks(records_per_write()).try_for_each(|records| self.index.take_in(&self.segments, records))?;
-            RarePath::RecordsRecovered.reached();
+            records
+                .chunks(records_per_write())
+                .try_for_each(|records| self.index.apply_records(&self.segments, records))?;
+            FileServerRarePath::RecordsRecovered.reached();
             let file = self.segments.path(segment);
             tracing::warn!(file = %file.display(), records = records.len(), "records of a pack segment were recovered");
         }
@@ -293,9 +298,10 @@ impl Packs {
         } else {
             ((is_damaged || is_blank) && !is_accepted).then_some("part of it holds no valid record")
         };
-        let coverage = Coverage { stamp: if problem.is_none() { state.stamp } else { coverage.stamp }, ..coverage };
+        let coverage =
+            SegmentCoverage { stamp: if problem.is_none() { state.stamp } else { coverage.stamp }, ..coverage };
         // Unlinking an empty segment has to work on a full disk, so nothing is written for it.
-        let is_unlinked_next = problem.is_none() && self.is_counted_down(segment);
+        let is_unlinked_next = problem.is_none() && self.has_only_dead_records(segment);
         if has_new_records || (coverage != known && !is_unlinked_next) {
             self.index.set_coverage(segment, coverage);
         }
@@ -303,11 +309,12 @@ impl Packs {
     }
 
     /// Unlinks the retained segments that the operator has released. Returns whether anything changed.
-    fn release_requested(&self) -> Result<bool, StoreError> {
+    fn release_requested(&self) -> Result<bool, BlobStoreError> {
         let mut is_changed = false;
         for request in files_of(self.segments.packs())? {
             let name = request.file_name();
-            let Some(segment) = name.to_str().and_then(|name| parse_number(name.strip_prefix(REQUEST)?)) else {
+            let Some(segment) = name.to_str().and_then(|name| parse_number(name.strip_prefix(RELEASE_REQUEST_PREFIX)?))
+            else {
                 continue;
             };
             let file = self.segments.path(segment);
@@ -331,14 +338,14 @@ impl Packs {
         Ok(is_changed)
     }
 
-    fn unlink(&self, segments: &[u32]) -> Result<(), StoreError> {
+    fn unlink(&self, segments: &[u32]) -> Result<(), BlobStoreError> {
         if !segments.is_empty() {
             self.index.sync(&self.segments)?;
         }
         for segment in segments {
             observe(|| SegmentUnlinked { segment: *segment, copies: self.copies_only_in(*segment) });
             self.segments.remove(*segment)?;
-            RarePath::SegmentUnlinked.reached();
+            FileServerRarePath::SegmentUnlinked.reached();
             self.index.forget(&self.segments, *segment)?;
             self.stuck().remove(segment);
             self.findings().retained.remove(segment);
@@ -350,10 +357,10 @@ impl Packs {
     fn copies_only_in(&self, segment: u32) -> Vec<(BlobId, CopyId)> {
         let mut copies = Vec::new();
         // An error only shortens the list.
-        _ = self.segments.each::<StoreError>(segment, 0, false, |_, head, bytes| {
+        _ = self.segments.scan_records::<BlobStoreError>(segment, 0, false, |_, head, bytes| {
             let CopyRecord { blob_id, copy_id, .. } = head.copy;
-            let is_elsewhere = |row: Row| row.place.segment != segment && row.head.copy.copy_id == copy_id;
-            if head.kind != Kind::Deleted
+            let is_elsewhere = |row: PackIndexRow| row.place.segment != segment && row.head.copy.copy_id == copy_id;
+            if head.kind != PackRecordKind::Deleted
                 && crc32c::crc32c(bytes) == head.crc
                 && !self.index.get(&self.segments, blob_id)?.is_some_and(is_elsewhere)
             {
@@ -367,8 +374,8 @@ impl Packs {
 
 /// Asks the file server that owns the pack segment `file` to delete it although parts of it cannot be read.
 ///
-/// The server need not be stopped. It first moves the readable copies elsewhere, and ignores the request if the segment is not
-/// retained. Unless `is_confirmed`, this only checks `file`.
+/// The server need not be stopped. It first moves the readable copies elsewhere, and ignores the request if the segment
+/// is not retained. Unless `is_confirmed`, this only checks `file`.
 ///
 /// # Errors
 /// When `file` is not a pack segment, or the request cannot be written.
@@ -393,5 +400,5 @@ fn request_for(file: &Path) -> anyhow::Result<PathBuf> {
     );
     // Ignore I/O errors, because this command exists for files that the disk cannot read.
     ensure!(!matches!(fs::try_exists(&file), Ok(false)), "{} does not exist", file.display());
-    Ok(fs::folder_of(fs::folder_of(&file)).join(format!("{REQUEST}{}", name(0))))
+    Ok(fs::folder_of(fs::folder_of(&file)).join(format!("{RELEASE_REQUEST_PREFIX}{}", name(0))))
 }

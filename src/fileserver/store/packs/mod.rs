@@ -40,61 +40,61 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-pub(crate) use self::compaction::Swept;
+pub(crate) use self::compaction::SegmentScrubStats;
 pub(super) use self::contents::packed_copies;
 pub use self::contents::{CopyOnDisk, SegmentOnDisk};
-use self::examination::Findings;
+use self::examination::SegmentFindings;
 pub use self::examination::release_segment;
-pub(super) use self::index::{FileRow, live_segments};
-use self::index::{Index, Live, Row};
-pub(super) use self::queue::Outcome;
-use self::queue::Queue;
-use self::record::{HEAD, Head, Kind, Salt};
-use self::reserve::Reserve;
-use self::segments::Segments;
-use super::{CopyRecord, Fence, StoreError, disk};
+pub(super) use self::index::{BlobFileRow, live_segments};
+use self::index::{PackIndex, PackIndexRow, SegmentUsage};
+pub(super) use self::queue::PackSyncOutcome;
+use self::queue::PackWriteQueue;
+use self::record::{HEADER_BYTES, PackRecordHeader, PackRecordKind, PackSalt};
+use self::reserve::DeletionReserve;
+use self::segments::SegmentFiles;
+use super::{BlobStoreError, CopyRecord, SyncFence, disk};
 use ringmaster_platform::fs::File;
-use ringmaster_rocks::Backlog;
+use ringmaster_rocks::RocksBacklog;
 use ringmaster_types::{BlobId, CopyId};
 
 /// Writes older than this are assumed to survive a power cut, even on a disk that acknowledges syncs early.
-const UNSURE_SECONDS: u64 = 10 * 60;
+const CRASH_WINDOW_SECONDS: u64 = 10 * 60;
 
 /// All small copies of a store.
-pub(super) struct Packs {
-    segments: Segments,
-    index: Index,
-    queue: Mutex<Queue>,
+pub(super) struct PackStore {
+    segments: SegmentFiles,
+    index: PackIndex,
+    queue: Mutex<PackWriteQueue>,
     /// Notified whenever a sync completes.
-    settled: Condvar,
+    sync_done: Condvar,
     /// The duration of each sync.
     pub(super) sync_seconds: Histogram,
-    reserve: Reserve,
+    reserve: DeletionReserve,
     /// The first segment that a power cut before this start may have damaged.
-    changed_lately: u32,
+    first_recent_segment: u32,
     /// The usage of segments that compaction could not empty. They are skipped until it changes.
-    stuck: Mutex<BTreeMap<u32, Live>>,
-    findings: Mutex<Findings>,
+    stuck: Mutex<BTreeMap<u32, SegmentUsage>>,
+    findings: Mutex<SegmentFindings>,
     /// The kernel or the file system cannot read without blocking. On a network file system, even opening a file may
     /// block.
-    always_waits: AtomicBool,
+    lacks_nonblocking_reads: AtomicBool,
 }
 
 /// An open packed copy, which stays readable after its deletion.
 #[derive(Debug)]
-pub(super) struct Packed {
+pub(super) struct PackedCopy {
     file: File,
-    row: Row,
-    salt: Salt,
+    row: PackIndexRow,
+    salt: PackSalt,
 }
 
-impl Packs {
+impl PackStore {
     /// Opens or creates the packs in `dir`. If a large store has lost its index, packed copies are unavailable until
     /// [`Self::compact`] has rebuilt it.
-    pub(super) fn open(dir: &Path, fresh: Salt, fence: &Fence) -> Result<Self, StoreError> {
-        let segments = Segments::open(dir, fresh, fence.clone())?;
-        let changed_lately = segments.changed_lately(UNSURE_SECONDS)?;
-        let index = Index::open(dir.join("index"), &segments)?;
+    pub(super) fn open(dir: &Path, new_salt: PackSalt, fence: &SyncFence) -> Result<Self, BlobStoreError> {
+        let segments = SegmentFiles::open(dir, new_salt, fence.clone())?;
+        let first_recent_segment = segments.first_recent_segment(CRASH_WINDOW_SECONDS)?;
+        let index = PackIndex::open(dir.join("index"), &segments)?;
         // Skip the numbers of missing segments too, because everything before the last indexed position counts as
         // finished.
         let numbers = segments.numbers()?;
@@ -102,16 +102,16 @@ impl Packs {
         let packs = Self {
             segments,
             index,
-            queue: Mutex::new(Queue::behind(newest)),
-            settled: Condvar::new(),
+            queue: Mutex::new(PackWriteQueue::starting_after(newest)),
+            sync_done: Condvar::new(),
             sync_seconds: Histogram::new(exponential_buckets(0.000_25, 4.0, 9)),
-            reserve: Reserve::of(dir, fence.clone()),
-            changed_lately,
+            reserve: DeletionReserve::new(dir, fence.clone()),
+            first_recent_segment,
             stuck: Mutex::default(),
             findings: Mutex::default(),
-            always_waits: AtomicBool::new(false),
+            lacks_nonblocking_reads: AtomicBool::new(false),
         };
-        packs.reserve.keep()?;
+        packs.reserve.ensure()?;
         if !packs.index.is_lost() {
             packs.examine_unknown(&numbers);
         }
@@ -119,39 +119,42 @@ impl Packs {
     }
 
     /// Whether `dir` has a folder of segments, as it has from the first start on.
-    pub(super) fn exist_in(dir: &Path) -> Result<bool, StoreError> {
-        Ok(!Segments::all_in(dir)?.is_empty())
+    pub(super) fn exist_in(dir: &Path) -> Result<bool, BlobStoreError> {
+        Ok(!SegmentFiles::all_in(dir)?.is_empty())
     }
 
     /// See [`DeletionReserve::ensure_startup_space`].
-    pub(super) fn room_to_start(dir: &Path) -> Result<(), StoreError> {
-        Reserve::of(dir, Fence::default()).room_to_start()
+    pub(super) fn ensure_startup_space(dir: &Path) -> Result<(), BlobStoreError> {
+        DeletionReserve::new(dir, SyncFence::default()).ensure_startup_space()
     }
 
     /// Writes a copy, which replaces any packed copy of the blob after [`Self::wait_durable`]. The caller ensures that
     /// the blob has no write in flight.
-    pub(super) fn put(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<Outcome, StoreError> {
-        self.add(&Head { kind: Kind::Stored, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
+    pub(super) fn put(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<PackSyncOutcome, BlobStoreError> {
+        self.add(&PackRecordHeader { kind: PackRecordKind::Stored, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
 
     /// As [`Self::put`], for the copy that is already here. A start on a full disk can do without such a record.
-    pub(super) fn put_again(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<Outcome, StoreError> {
-        self.add(&Head { kind: Kind::Moved, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
+    pub(super) fn put_again(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<PackSyncOutcome, BlobStoreError> {
+        self.add(&PackRecordHeader { kind: PackRecordKind::Moved, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
 
     /// Writes a deletion record, which takes effect after [`Self::wait_durable`]. `None` if the blob is not packed.
-    pub(super) fn delete(&self, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
+    pub(super) fn delete(&self, blob_id: BlobId) -> Result<Option<PackSyncOutcome>, BlobStoreError> {
         let Some(row) = self.index.get(&self.segments, blob_id)? else { return Ok(None) };
         let copy = CopyRecord { size: 0, ..row.head.copy };
-        self.add(&Head { kind: Kind::Deleted, copy, crc: 0 }, &[]).map(Some)
+        self.add(&PackRecordHeader { kind: PackRecordKind::Deleted, copy, crc: 0 }, &[]).map(Some)
     }
 
     /// Runs work that frees space. If the disk is full, releases the deletion reserve and retries.
-    pub(super) fn freeing<T>(&self, mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(super) fn retry_with_reserve<T>(
+        &self,
+        mut work: impl FnMut() -> Result<T, BlobStoreError>,
+    ) -> Result<T, BlobStoreError> {
         match work() {
-            Err(StoreError::Full) => {
+            Err(BlobStoreError::Full) => {
                 // Retry even if there is no reserve: another thread may have just released it.
-                self.reserve.give_up()?;
+                self.reserve.release()?;
                 work()
             }
             done => done,
@@ -159,32 +162,32 @@ impl Packs {
     }
 
     /// Releases the deletion reserve. Returns whether it was held.
-    pub(super) fn give_room(&self) -> Result<bool, StoreError> {
-        self.reserve.give_up()
+    pub(super) fn release_reserve(&self) -> Result<bool, BlobStoreError> {
+        self.reserve.release()
     }
 
-    pub(super) fn head(&self, blob_id: BlobId) -> Result<Option<CopyRecord>, StoreError> {
+    pub(super) fn head(&self, blob_id: BlobId) -> Result<Option<CopyRecord>, BlobStoreError> {
         Ok(self.index.get(&self.segments, blob_id)?.map(|row| row.head.copy))
     }
 
     /// As [`Self::head`], but `Damaged` if the copy's part of its segment is known to be missing.
-    pub(super) fn head_if_present(&self, blob_id: BlobId) -> Result<Option<CopyRecord>, StoreError> {
+    pub(super) fn head_if_present(&self, blob_id: BlobId) -> Result<Option<CopyRecord>, BlobStoreError> {
         match self.index.get(&self.segments, blob_id)? {
             Some(row) if self.is_cut_off(&row) => {
-                Err(StoreError::Damaged { blob_id, what: "its pack segment is missing or too short".to_owned() })
+                Err(BlobStoreError::Damaged { blob_id, what: "its pack segment is missing or too short".to_owned() })
             }
             row => Ok(row.map(|row| row.head.copy)),
         }
     }
 
     /// Finds a copy to be read.
-    pub(super) fn find(&self, blob_id: BlobId) -> Result<Option<Packed>, StoreError> {
+    pub(super) fn find(&self, blob_id: BlobId) -> Result<Option<PackedCopy>, BlobStoreError> {
         loop {
             let Some(row) = self.index.get(&self.segments, blob_id)? else { return Ok(None) };
-            let damaged = |what: &str| StoreError::Damaged { blob_id, what: what.to_owned() };
-            match self.segments.open_one(row.place.segment) {
-                Ok(Some(file)) => return Ok(Some(Packed { file, row, salt: self.segments.salt })),
-                Err(StoreError::Io { error, .. }) if disk::is_damage(&error) => {
+            let damaged = |what: &str| BlobStoreError::Damaged { blob_id, what: what.to_owned() };
+            match self.segments.open_segment(row.place.segment) {
+                Ok(Some(file)) => return Ok(Some(PackedCopy { file, row, salt: self.segments.salt })),
+                Err(BlobStoreError::Io { error, .. }) if disk::is_damage(&error) => {
                     return Err(damaged(&format!("its pack segment cannot be opened: {error}")));
                 }
                 Err(error) => return Err(error),
@@ -196,19 +199,19 @@ impl Packs {
     }
 
     /// The blobs in a range, in ascending order, and which copies of them are here.
-    pub(super) fn copies(&self, ids: &RangeInclusive<u128>) -> Result<Vec<(BlobId, CopyId)>, StoreError> {
+    pub(super) fn copies(&self, ids: &RangeInclusive<u128>) -> Result<Vec<(BlobId, CopyId)>, BlobStoreError> {
         self.index.copies(&self.segments, ids, |row| !self.is_cut_off(row))
     }
 
     /// The index rows of the unpacked copies in a range, in ascending order.
-    pub(super) fn files(&self, ids: &RangeInclusive<u128>) -> Result<Vec<(BlobId, FileRow)>, StoreError> {
+    pub(super) fn files(&self, ids: &RangeInclusive<u128>) -> Result<Vec<(BlobId, BlobFileRow)>, BlobStoreError> {
         self.index.files(&self.segments, ids)
     }
 
     /// See [`PackIndex::update_file_rows`].
-    pub(super) fn know_files(&self, files: &[(BlobId, Option<FileRow>)]) {
+    pub(super) fn update_file_rows(&self, files: &[(BlobId, Option<BlobFileRow>)]) {
         if !files.is_empty() {
-            self.index.know_files(files);
+            self.index.update_file_rows(files);
         }
     }
 
@@ -219,17 +222,17 @@ impl Packs {
 
     /// The total bytes of unpacked copies, if the last process shut down cleanly.
     pub(super) fn take_file_bytes(&self) -> Option<u64> {
-        self.index.take_bytes()
+        self.index.take_total_bytes()
     }
 
     /// The unpacked copies stored after `first_ms`, or within the crash window before the last one stored by then.
-    pub(super) fn files_stored_lately(&self, first_ms: u64) -> Result<Vec<BlobId>, StoreError> {
-        self.index.stored_lately(&self.segments, first_ms, UNSURE_SECONDS * 1000)
+    pub(super) fn recent_files(&self, first_ms: u64) -> Result<Vec<BlobId>, BlobStoreError> {
+        self.index.recent_files(&self.segments, first_ms, CRASH_WINDOW_SECONDS * 1000)
     }
 
     /// The first segment that a power cut before this start may have damaged.
-    pub(super) const fn changed_lately(&self) -> u32 {
-        self.changed_lately
+    pub(super) const fn first_recent_segment(&self) -> u32 {
+        self.first_recent_segment
     }
 
     /// How often the index was discarded or failed to store an update.
@@ -238,20 +241,20 @@ impl Packs {
     }
 
     /// Whether the index must be rebuilt before packed copies can be found.
-    pub(super) fn is_unknown(&self) -> bool {
+    pub(super) fn is_index_lost(&self) -> bool {
         self.index.is_lost()
     }
 
     /// Closes the index, so that it can be opened again. `file_bytes` is the total size of unpacked copies, if known.
     pub(super) fn close(&self, file_bytes: Option<u64>) {
         if let Some(bytes) = file_bytes {
-            self.index.leave_bytes(bytes);
+            self.index.save_total_bytes(bytes);
         }
         self.index.close();
     }
 
     /// See [`SegmentFiles::check_in_place`].
-    pub(super) fn check_in_place(&self) -> Result<(), StoreError> {
+    pub(super) fn check_in_place(&self) -> Result<(), BlobStoreError> {
         self.segments.check_in_place()
     }
 
@@ -261,23 +264,23 @@ impl Packs {
     }
 
     /// The index's pending work; `None` while it is not open.
-    pub(super) fn backlog(&self) -> Option<Backlog> {
+    pub(super) fn backlog(&self) -> Option<RocksBacklog> {
         self.index.backlog()
     }
 
-    fn stuck(&self) -> MutexGuard<'_, BTreeMap<u32, Live>> {
+    fn stuck(&self) -> MutexGuard<'_, BTreeMap<u32, SegmentUsage>> {
         self.stuck.lock()
     }
 }
 
-impl Packed {
+impl PackedCopy {
     pub(super) const fn record(&self) -> CopyRecord {
         self.row.head.copy
     }
 
     /// Returns the verified data, or a description of the damage. `from_disk` bypasses the page cache.
     pub(super) fn read(&self, from_disk: bool) -> Result<Bytes, String> {
-        let Row { place, head } = self.row;
+        let PackIndexRow { place, head } = self.row;
         let mut record = vec![0; head.length() as usize];
         if from_disk {
             self.file.forget_cached(u64::from(place.offset), head.length());
@@ -287,12 +290,16 @@ impl Packed {
             _ => format!("its data cannot be read: {error}"),
         })?;
         check(&self.salt, &self.row, &record)?;
-        Ok(Bytes::from(record).slice(HEAD..))
+        Ok(Bytes::from(record).slice(HEADER_BYTES..))
     }
 }
 
 /// Verifies a record. Returns its data, or a description of the damage.
-fn check<'a>(salt: &Salt, Row { place, head }: &Row, record: &'a [u8]) -> Result<&'a [u8], &'static str> {
-    let bytes = record.strip_prefix(&head.sealed(salt, *place)).ok_or("its record does not match what was written")?;
+fn check<'a>(
+    salt: &PackSalt,
+    PackIndexRow { place, head }: &PackIndexRow,
+    record: &'a [u8],
+) -> Result<&'a [u8], &'static str> {
+    let bytes = record.strip_prefix(&head.encode(salt, *place)).ok_or("its record does not match what was written")?;
     if crc32c::crc32c(bytes) == head.crc { Ok(bytes) } else { Err("its data fails its checksum") }
 }

@@ -1,7 +1,7 @@
 //! Coalesces the reads of nearby copies, including the gaps between them. A spinning disk reads a megabyte in the time
 //! of one seek.
 
-use super::{Packs, Row, check};
+use super::{PackIndexRow, PackStore, check};
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, Sha256};
 
@@ -16,32 +16,32 @@ fn gap_bytes() -> u64 {
 }
 
 /// A copy's position in the request, and its row.
-type Wanted = (usize, Row);
+type RequestedPackRow = (usize, PackIndexRow);
 
-impl Packs {
+impl PackStore {
     /// For each copy that is near another in `blobs`, passes its index, digest and verified data to `visit`, until that
     /// returns false. Failures are skipped; an individual read reports them.
     pub(in super::super) fn read_neighbours(
         &self,
         blobs: &[BlobId],
-        mut take: impl FnMut(usize, Sha256, &[u8]) -> bool,
+        mut visit: impl FnMut(usize, Sha256, &[u8]) -> bool,
     ) {
-        let find = |(at, blob_id): (usize, &BlobId)| Some((at, self.index.get(&self.segments, *blob_id).ok()??));
-        let mut wanted: Vec<Wanted> = blobs.iter().enumerate().filter_map(find).collect();
-        wanted.sort_unstable_by_key(|(_, row)| row.place);
+        let find = |(index, blob_id): (usize, &BlobId)| Some((index, self.index.get(&self.segments, *blob_id).ok()??));
+        let mut requested: Vec<RequestedPackRow> = blobs.iter().enumerate().filter_map(find).collect();
+        requested.sort_unstable_by_key(|(_, row)| row.place);
         let mut bytes = Vec::new();
-        for span in wanted.chunk_by(are_neighbours) {
+        for span in requested.chunk_by(are_neighbours) {
             let [(_, first), .., (_, last)] = span else { continue };
-            let Ok(Some(file)) = self.segments.open_one(first.place.segment) else { continue };
+            let Ok(Some(file)) = self.segments.open_segment(first.place.segment) else { continue };
             bytes.resize((end(last) - start(first)) as usize, 0);
             if file.read_exact_at(&mut bytes, start(first)).is_err() {
                 continue;
             }
-            for (at, row) in span {
+            for (index, row) in span {
                 if let Some(record) =
                     bytes.get((start(row) - start(first)) as usize..(end(row) - start(first)) as usize)
-                    && let Ok(sound) = check(&self.segments.salt, row, record)
-                    && !take(*at, row.head.copy.sha256, sound)
+                    && let Ok(verified) = check(&self.segments.salt, row, record)
+                    && !visit(*index, row.head.copy.sha256, verified)
                 {
                     return;
                 }
@@ -50,17 +50,17 @@ impl Packs {
     }
 }
 
-fn are_neighbours((_, one): &Wanted, (_, next): &Wanted) -> bool {
-    one.place.segment == next.place.segment
-        && start(one) / span_bytes() == start(next) / span_bytes()
-        && start(next) <= end(one) + gap_bytes()
+fn are_neighbours((_, previous): &RequestedPackRow, (_, next): &RequestedPackRow) -> bool {
+    previous.place.segment == next.place.segment
+        && start(previous) / span_bytes() == start(next) / span_bytes()
+        && start(next) <= end(previous) + gap_bytes()
 }
 
-fn start(row: &Row) -> u64 {
+fn start(row: &PackIndexRow) -> u64 {
     u64::from(row.place.offset)
 }
 
-fn end(row: &Row) -> u64 {
+fn end(row: &PackIndexRow) -> u64 {
     start(row) + row.head.length()
 }
 
@@ -72,7 +72,7 @@ mod tests {
     use ringmaster_types::CopyId;
 
     #[test]
-    fn what_is_damaged_missing_or_far_from_the_others_is_passed_by() {
+    fn skips_damaged_missing_and_distant_copies() {
         let (_dir, store) = packing(128 * 1024);
         let bytes = |id: u128| content(100_000 + id as usize);
         for id in 0..12 {
@@ -82,10 +82,10 @@ mod tests {
         let segment = dirs.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists());
         flip(&segment.expect("there is one"), 150_000, 0);
         let (asked, mut given) = ([4, 11, 1, 99, 0, 2, 4].map(BlobId), Vec::new());
-        store.packs.read_neighbours(&asked, |at, digest, found| {
+        store.packs.read_neighbours(&asked, |index, digest, found| {
             assert_eq!(digest, ringmaster_platform::hashing::sha256(found));
-            assert_eq!(found, bytes(asked[at].0));
-            given.push(asked[at].0);
+            assert_eq!(found, bytes(asked[index].0));
+            given.push(asked[index].0);
             true
         });
         assert_eq!(given, [0, 2, 4, 4]);

@@ -12,59 +12,59 @@ use std::{io, mem};
 use parking_lot::MutexGuard;
 use tokio::time::Instant;
 
-use super::super::StoreError;
-use super::record::{Head, Place};
-use super::segments::{Segments, segment_bytes};
-use super::{Packs, newest};
+use super::super::BlobStoreError;
+use super::record::{PackRecordHeader, SegmentPosition};
+use super::segments::{SegmentFiles, segment_bytes};
+use super::{PackStore, newest};
 use ringmaster_platform::fs::File;
 use ringmaster_types::BlobId;
 
 /// The result shared by the records of one sync; unset until the sync completes.
-pub(in super::super) type Outcome = Arc<OnceLock<Result<(), StoreError>>>;
+pub(in super::super) type PackSyncOutcome = Arc<OnceLock<Result<(), BlobStoreError>>>;
 
 /// Records that are written and not synced yet.
-pub(super) struct Queue {
-    current: Option<Current>,
+pub(super) struct PackWriteQueue {
+    current: Option<ActiveSegment>,
     /// The number of the newest segment.
     newest: u32,
     /// The newest segment of earlier processes. This process never writes to it or to an older one.
     inherited: u32,
-    records: Vec<(Place, Head)>,
+    records: Vec<(SegmentPosition, PackRecordHeader)>,
     /// The segment files that hold `records`; usually one.
     files: Vec<(u32, Arc<File>)>,
-    outcome: Outcome,
+    outcome: PackSyncOutcome,
     is_syncing: bool,
     /// The blobs with a record that is queued or being synced.
-    unsettled: BTreeMap<BlobId, Outcome>,
+    unsynced: BTreeMap<BlobId, PackSyncOutcome>,
 }
 
 /// The segment that is written to.
-struct Current {
+struct ActiveSegment {
     file: Arc<File>,
-    end: Place,
+    end: SegmentPosition,
     /// The length of the file, including zero fill.
     filled: u64,
 }
 
 /// The records that one sync covers.
-struct Waiting {
-    records: Vec<(Place, Head)>,
+struct PackSyncGroup {
+    records: Vec<(SegmentPosition, PackRecordHeader)>,
     files: Vec<(u32, Arc<File>)>,
-    outcome: Outcome,
+    outcome: PackSyncOutcome,
 }
 
-impl Packs {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+impl PackStore {
+    fn queue(&self) -> MutexGuard<'_, PackWriteQueue> {
         // A record is queued only after it is written, and unqueued bytes are overwritten.
         self.queue.lock()
     }
 
     /// Appends a record, which has no effect before [`Self::wait_durable`].
-    pub(super) fn add(&self, head: &Head, bytes: &[u8]) -> Result<Outcome, StoreError> {
+    pub(super) fn add(&self, head: &PackRecordHeader, bytes: &[u8]) -> Result<PackSyncOutcome, BlobStoreError> {
         let mut queue = self.queue();
-        let (file, place) = queue.room_for(head.length(), &self.segments)?;
+        let (file, place) = queue.allocate(head.length(), &self.segments)?;
         self.segments.write(&file, place, head, bytes)?;
-        queue.wrote(file, place, head);
+        queue.record_write(file, place, head);
         Ok(Arc::clone(&queue.outcome))
     }
 
@@ -87,20 +87,20 @@ impl Packs {
     }
 
     /// Waits until the records of an outcome are durable and in the index.
-    pub(in super::super) fn settle(&self, outcome: &Outcome) -> Result<(), StoreError> {
+    pub(in super::super) fn wait_durable(&self, outcome: &PackSyncOutcome) -> Result<(), BlobStoreError> {
         let mut queue = self.queue();
         loop {
-            if let Some(settled) = outcome.get() {
-                return settled.as_ref().map_err(StoreError::again).copied();
+            if let Some(result) = outcome.get() {
+                return result.as_ref().map_err(BlobStoreError::duplicate).copied();
             }
             if queue.is_syncing {
-                self.settled.wait(&mut queue);
+                self.sync_done.wait(&mut queue);
                 continue;
             }
             queue.is_syncing = true;
-            let waiting = queue.take();
+            let group = queue.take();
             drop(queue);
-            let (synced, result) = self.make_durable(&waiting);
+            let (synced, result) = self.make_durable(&group);
             queue = self.queue();
             queue.is_syncing = false;
             if let Err(error) = &result {
@@ -110,46 +110,49 @@ impl Packs {
                 let next = queue.take();
                 if !synced {
                     // A concurrent reopening of the index may have synced and indexed some of the records.
-                    let known = self.index.reach(0).0;
-                    next.cut_off(known);
-                    waiting.cut_off(known);
+                    let known = self.index.position_and_usage(0).0;
+                    next.truncate_unsynced(known);
+                    group.truncate_unsynced(known);
                 }
-                queue.end(&next, Err(error.again()));
+                queue.complete(&next, Err(error.duplicate()));
             }
-            queue.end(&waiting, result);
-            self.settled.notify_all();
+            queue.complete(&group, result);
+            self.sync_done.notify_all();
         }
     }
 
     /// Waits until the blob has no write in flight. Any failure is reported to the writer only.
-    pub(in super::super) fn rest(&self, blob_id: BlobId) {
-        let unsettled = self.queue().unsettled.get(&blob_id).cloned();
-        if let Some(outcome) = unsettled {
-            _ = self.settle(&outcome);
+    pub(in super::super) fn wait_for_blob(&self, blob_id: BlobId) {
+        let unsynced = self.queue().unsynced.get(&blob_id).cloned();
+        if let Some(outcome) = unsynced {
+            _ = self.wait_durable(&outcome);
         }
     }
 
     /// Returns whether the records were synced, and the result of syncing and indexing them. A panic becomes an error,
     /// or the other writers would wait forever.
-    fn make_durable(&self, Waiting { records, files, .. }: &Waiting) -> (bool, Result<(), StoreError>) {
+    fn make_durable(&self, PackSyncGroup { records, files, .. }: &PackSyncGroup) -> (bool, Result<(), BlobStoreError>) {
         let mut synced = false;
-        let made = catch_unwind(AssertUnwindSafe(|| {
-            let begun = Instant::now();
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            let started = Instant::now();
             files.iter().try_for_each(|(segment, file)| self.segments.sync(file, *segment))?;
-            self.sync_seconds.observe(begun.elapsed().as_secs_f64());
+            self.sync_seconds.observe(started.elapsed().as_secs_f64());
             files.iter().try_for_each(|(segment, file)| self.segments.confirm(file, *segment))?;
             synced = true;
-            self.index.take_in(&self.segments, records)
+            self.index.apply_records(&self.segments, records)
         }));
         let panicked = || io::Error::other("this is a bug: see the log for details");
-        (synced, made.unwrap_or_else(|_| Err(StoreError::Io { doing: "cannot store".to_owned(), error: panicked() })))
+        (
+            synced,
+            result.unwrap_or_else(|_| Err(BlobStoreError::Io { doing: "cannot store".to_owned(), error: panicked() })),
+        )
     }
 }
 
-impl Waiting {
+impl PackSyncGroup {
     /// Truncates records that may not have reached the disk, or the next process would find them in the page cache and
     /// consider them durable. Indexed records are kept.
-    fn cut_off(&self, known: Place) {
+    fn truncate_unsynced(&self, known: SegmentPosition) {
         for (segment, file) in &self.files {
             let first = self.records.iter().map(|(place, _)| *place).filter(|place| place.segment == *segment).min();
             let first = first.map(|place| place.max(known)).filter(|place| place.segment == *segment);
@@ -160,41 +163,45 @@ impl Waiting {
     }
 }
 
-impl Queue {
-    pub(super) fn behind(newest: u32) -> Self {
+impl PackWriteQueue {
+    pub(super) fn starting_after(newest: u32) -> Self {
         Self {
             current: None,
             newest,
             inherited: newest,
             records: Vec::new(),
             files: Vec::new(),
-            outcome: Outcome::default(),
+            outcome: PackSyncOutcome::default(),
             is_syncing: false,
-            unsettled: BTreeMap::new(),
+            unsynced: BTreeMap::new(),
         }
     }
 
-    fn take(&mut self) -> Waiting {
-        Waiting {
+    fn take(&mut self) -> PackSyncGroup {
+        PackSyncGroup {
             records: mem::take(&mut self.records),
             files: mem::take(&mut self.files),
             outcome: mem::take(&mut self.outcome),
         }
     }
 
-    fn end(&mut self, of: &Waiting, result: Result<(), StoreError>) {
-        for (_, head) in &of.records {
+    fn complete(&mut self, group: &PackSyncGroup, result: Result<(), BlobStoreError>) {
+        for (_, head) in &group.records {
             let blob_id = head.copy.blob_id;
-            if self.unsettled.get(&blob_id).is_some_and(|outcome| Arc::ptr_eq(outcome, &of.outcome)) {
-                self.unsettled.remove(&blob_id);
+            if self.unsynced.get(&blob_id).is_some_and(|outcome| Arc::ptr_eq(outcome, &group.outcome)) {
+                self.unsynced.remove(&blob_id);
             }
         }
-        _ = of.outcome.set(result);
+        _ = group.outcome.set(result);
     }
 
     /// Returns the position for a record: after the last one, or in a new segment.
-    fn room_for(&mut self, length: u64, segments: &Segments) -> Result<(Arc<File>, Place), StoreError> {
-        let fits = |current: &Current| u64::from(current.end.offset) + length <= segment_bytes();
+    fn allocate(
+        &mut self,
+        length: u64,
+        segments: &SegmentFiles,
+    ) -> Result<(Arc<File>, SegmentPosition), BlobStoreError> {
+        let fits = |current: &ActiveSegment| u64::from(current.end.offset) + length <= segment_bytes();
         let current = match self.current.take().filter(fits) {
             Some(current) => current,
             None => {
@@ -206,10 +213,10 @@ impl Queue {
                 let file = Arc::new(segments.create(segment)?);
                 newest::record(segments.packs(), segment);
                 self.newest = segment;
-                Current { file, end: Place { segment, offset: 0 }, filled: 0 }
+                ActiveSegment { file, end: SegmentPosition { segment, offset: 0 }, filled: 0 }
             }
         };
-        let Current { file, end, filled } = self.current.insert(current);
+        let ActiveSegment { file, end, filled } = self.current.insert(current);
         let through = u64::from(end.offset) + length;
         if through > *filled {
             *filled = segments.fill(file, end.segment, *filled, through)?;
@@ -217,8 +224,8 @@ impl Queue {
         Ok((Arc::clone(file), *end))
     }
 
-    fn wrote(&mut self, file: Arc<File>, place: Place, head: &Head) {
-        self.unsettled.insert(head.copy.blob_id, Arc::clone(&self.outcome));
+    fn record_write(&mut self, file: Arc<File>, place: SegmentPosition, head: &PackRecordHeader) {
+        self.unsynced.insert(head.copy.blob_id, Arc::clone(&self.outcome));
         self.records.push((place, *head));
         if let Some(current) = &mut self.current {
             current.end.offset += head.length() as u32;

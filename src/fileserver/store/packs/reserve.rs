@@ -7,15 +7,15 @@
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::super::disk::Space;
-use super::super::{Fence, StoreError, disk};
-use crate::hooks::RarePath;
+use super::super::disk::UsableDiskSpace;
+use super::super::{BlobStoreError, SyncFence, disk};
+use crate::hooks::FileServerRarePath;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{self, File, Metadata};
 use ringmaster_types::simulation::tuned;
 
 /// The reserve is at most the disk's size divided by this.
-const PART: u64 = 50;
+const DISK_SIZE_DIVISOR: u64 = 50;
 /// The size of one write when the reserve has to be filled.
 const FILL_BYTES: usize = 64 << 10;
 
@@ -25,18 +25,18 @@ fn bytes_to_start() -> u64 {
 }
 
 /// Enough to flush the index and record a few thousand deletions.
-fn most_bytes() -> u64 {
+fn max_bytes() -> u64 {
     tuned("deletion reserve bytes", 16 << 20, 65_536..=262_144)
 }
 
-pub(super) struct Reserve {
+pub(super) struct DeletionReserve {
     path: PathBuf,
-    fence: Fence,
+    fence: SyncFence,
 }
 
 /// The size of the reserve on this disk.
-pub(super) fn share(space: &Space) -> u64 {
-    most_bytes().min(space.total / PART)
+pub(super) fn target_size(space: &UsableDiskSpace) -> u64 {
+    max_bytes().min(space.total / DISK_SIZE_DIVISOR)
 }
 
 /// Whether a file holds a reserve of `bytes`. Half is enough, because the size of a ZFS dataset, and with it
@@ -47,28 +47,31 @@ fn occupies(metadata: &Metadata, bytes: u64) -> bool {
     metadata.len().max(metadata.blocks() * 512) >= bytes / 2
 }
 
-impl Reserve {
+impl DeletionReserve {
     /// The reserve of the packs in `dir`.
-    pub(super) fn of(dir: &Path, fence: Fence) -> Self {
+    pub(super) fn new(dir: &Path, fence: SyncFence) -> Self {
         Self { path: dir.join("reserve"), fence }
     }
 
     /// Releases the reserve if there is too little free space to start.
-    pub(super) fn room_to_start(&self) -> Result<(), StoreError> {
+    pub(super) fn ensure_startup_space(&self) -> Result<(), BlobStoreError> {
         if disk::exists(&self.path)? && disk::space(&self.path)?.free < bytes_to_start() {
-            self.give_up()?;
+            self.release()?;
         }
         Ok(())
     }
 
     /// Allocates the reserve if it is missing and there is plenty of free space. Returns whether it is held.
-    pub(super) fn keep(&self) -> Result<bool, StoreError> {
-        self.keep_with(|file, bytes| disk::preallocate(file, &self.path, 0..bytes))
+    pub(super) fn ensure(&self) -> Result<bool, BlobStoreError> {
+        self.ensure_with(|file, bytes| disk::preallocate(file, &self.path, 0..bytes))
     }
 
-    fn keep_with(&self, preallocate: impl FnOnce(&File, u64) -> Result<(), StoreError>) -> Result<bool, StoreError> {
+    fn ensure_with(
+        &self,
+        preallocate: impl FnOnce(&File, u64) -> Result<(), BlobStoreError>,
+    ) -> Result<bool, BlobStoreError> {
         let space = disk::space(self.path.parent().unwrap_or(&self.path))?;
-        let bytes = share(&space);
+        let bytes = target_size(&space);
         match fs::metadata(&self.path) {
             Ok(metadata) if occupies(&metadata, bytes) => return Ok(true),
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -84,7 +87,7 @@ impl Reserve {
             .truncate(true)
             .open(&self.path)
             .map_err(disk::failed("cannot create", &self.path))?;
-        if let Err(error) = preallocate(&file, bytes).and_then(|()| self.fill_if_hollow(&file, bytes)) {
+        if let Err(error) = preallocate(&file, bytes).and_then(|()| self.fill_if_unallocated(&file, bytes)) {
             tracing::warn!(%error, "cannot reserve disk space for deletions yet");
             disk::remove(&self.path)?;
             return Ok(false);
@@ -92,9 +95,9 @@ impl Reserve {
         Ok(true)
     }
 
-    /// Writes the reserve on file systems where `fallocate` is unsupported or, as on ZFS, allocates nothing. The bytes are
-    /// random so that neither compression nor deduplication shrinks them.
-    fn fill_if_hollow(&self, mut file: &File, bytes: u64) -> Result<(), StoreError> {
+    /// Writes the reserve on file systems where `fallocate` is unsupported or, as on ZFS, allocates nothing. The bytes
+    /// are random so that neither compression nor deduplication shrinks them.
+    fn fill_if_unallocated(&self, mut file: &File, bytes: u64) -> Result<(), BlobStoreError> {
         if occupies(&file.metadata().map_err(disk::failed("cannot measure", &self.path))?, bytes) {
             return Ok(());
         }
@@ -106,10 +109,10 @@ impl Reserve {
     }
 
     /// Removes the reserve file. Returns whether it existed.
-    pub(super) fn give_up(&self) -> Result<bool, StoreError> {
+    pub(super) fn release(&self) -> Result<bool, BlobStoreError> {
         let was_held = disk::remove(&self.path)?;
         if was_held {
-            RarePath::ReserveUsed.reached();
+            FileServerRarePath::ReserveUsed.reached();
             tracing::warn!("the disk is full: using the space reserved for deletions");
         }
         Ok(was_held)
@@ -125,21 +128,21 @@ mod tests {
     #[test]
     fn fills_the_reserve_where_fallocate_allocates_nothing() {
         let dir = tempfile::tempdir().expect("a directory");
-        let reserve = Reserve::of(dir.path(), Fence::default());
-        let bytes = share(&disk::space(dir.path()).expect("the disk's size"));
+        let reserve = DeletionReserve::new(dir.path(), SyncFence::default());
+        let bytes = target_size(&disk::space(dir.path()).expect("the disk's size"));
         // An earlier release leaves an empty file on such a file system.
         for has_empty_file in [false, true] {
             if has_empty_file {
                 File::create(&reserve.path).expect("an empty file");
             }
-            assert!(reserve.keep_with(|_, _| Ok(())).expect("a reserve"));
+            assert!(reserve.ensure_with(|_, _| Ok(())).expect("a reserve"));
             let content = std::fs::read(&reserve.path).expect("its content");
             let distinct: BTreeSet<&[u8]> = content.chunks(4096).collect();
             assert!(distinct.len() as u64 * 4096 >= bytes, "{} distinct blocks", distinct.len());
-            assert!(reserve.keep_with(|_, _| panic!("the reserve is allocated twice")).expect("a reserve"));
-            assert!(reserve.give_up().expect("it is removed"));
+            assert!(reserve.ensure_with(|_, _| panic!("the reserve is allocated twice")).expect("a reserve"));
+            assert!(reserve.release().expect("it is removed"));
         }
-        assert!(!reserve.keep_with(|_, _| Err(StoreError::Full)).expect("a full disk is no error"));
+        assert!(!reserve.ensure_with(|_, _| Err(BlobStoreError::Full)).expect("a full disk is no error"));
         assert!(!reserve.path.exists());
     }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use proptest::prelude::*;
 use tempfile::TempDir;
 
-use super::super::disk::Space;
+use super::super::disk::UsableDiskSpace;
 use super::segments::segment_bytes;
 use super::*;
 use ringmaster_types::CopyId;
@@ -17,8 +17,8 @@ use ringmaster_types::CopyId;
 /// Copies by the number of their blob.
 type Copies = BTreeMap<u32, Vec<u8>>;
 
-fn open(dir: &Path) -> Packs {
-    Packs::open(dir, [7; 16], &crate::store::Fence::default()).expect("they open")
+fn open(dir: &Path) -> PackStore {
+    PackStore::open(dir, [7; 16], &crate::store::SyncFence::default()).expect("they open")
 }
 
 fn blob(number: u32) -> BlobId {
@@ -29,11 +29,11 @@ fn content(number: u32, size: usize) -> Vec<u8> {
     (0..size).map(|at| (at as u32).wrapping_mul(0x9E37_79B9).wrapping_add(number) as u8).collect()
 }
 
-fn put(packs: &Packs, number: u32, bytes: &[u8]) {
+fn put(packs: &PackStore, number: u32, bytes: &[u8]) {
     put_as(packs, number, u128::from(number) + 1, bytes);
 }
 
-fn put_as(packs: &Packs, number: u32, copy_id: u128, bytes: &[u8]) {
+fn put_as(packs: &PackStore, number: u32, copy_id: u128, bytes: &[u8]) {
     let copy = CopyRecord {
         blob_id: blob(number),
         copy_id: CopyId(copy_id),
@@ -42,31 +42,31 @@ fn put_as(packs: &Packs, number: u32, copy_id: u128, bytes: &[u8]) {
         stored_at_wall_ms: 5,
     };
     let outcome = packs.put(&copy, bytes).expect("it is written");
-    packs.settle(&outcome).expect("it is durable");
+    packs.wait_durable(&outcome).expect("it is durable");
 }
 
-fn delete(packs: &Packs, number: u32) -> bool {
+fn delete(packs: &PackStore, number: u32) -> bool {
     let outcome = packs.delete(blob(number)).expect("the index answers");
-    outcome.is_some_and(|outcome| packs.settle(&outcome).is_ok())
+    outcome.is_some_and(|outcome| packs.wait_durable(&outcome).is_ok())
 }
 
-fn clear_up(packs: &Packs, mut damaged: impl FnMut(&CopyRecord)) {
-    while packs.clear_up(&disk_with(DISK), |_| (), &mut damaged).expect("cleared up") {}
+fn compact(packs: &PackStore, mut damaged: impl FnMut(&CopyRecord)) {
+    while packs.compact(&disk_with(DISK), |_| (), &mut damaged).expect("cleared up") {}
 }
 
 const DISK: u64 = 1 << 30;
 
-const fn disk_with(free: u64) -> Space {
-    Space { total: DISK, free, read_only: false }
+const fn disk_with(free: u64) -> UsableDiskSpace {
+    UsableDiskSpace { total: DISK, free, read_only: false }
 }
 
-fn read(packs: &Packs, number: u32) -> Option<Result<Vec<u8>, String>> {
+fn read(packs: &PackStore, number: u32) -> Option<Result<Vec<u8>, String>> {
     let found = packs.find(blob(number)).expect("the index answers")?;
     Some(found.read(false).map(|bytes| bytes.to_vec()))
 }
 
 #[track_caller]
-fn holds(packs: &Packs, copies: &Copies) {
+fn assert_holds(packs: &PackStore, copies: &Copies) {
     for (number, bytes) in copies {
         assert!(read(packs, *number) == Some(Ok(bytes.clone())), "copy {number}");
     }
@@ -77,7 +77,7 @@ fn holds(packs: &Packs, copies: &Copies) {
     assert_eq!(packs.totals(), (bytes, copies.len() as u64));
 }
 
-fn some(packs: &Packs, numbers: std::ops::Range<u32>) -> Copies {
+fn put_range(packs: &PackStore, numbers: std::ops::Range<u32>) -> Copies {
     let mut copies = Copies::new();
     for number in numbers {
         let bytes = content(number, number as usize * 37 % 3000);
@@ -117,21 +117,21 @@ fn end(segment: &[u8]) -> usize {
 
 /// A power cut can leave the unsynced index in any earlier state, or corrupt.
 #[test]
-fn whatever_is_left_of_the_index_what_was_acknowledged_is_there() {
+fn acknowledged_copies_survive_any_index_state() {
     let dir = TempDir::new().expect("a temporary directory");
     let (index, earlier) = (dir.path().join("index"), dir.path().join("earlier"));
     let packs = open(dir.path());
-    let mut copies = some(&packs, 0..40);
+    let mut copies = put_range(&packs, 0..40);
     drop(packs);
     copy_all(&index, &earlier);
     let packs = open(dir.path());
-    copies.extend(some(&packs, 40..80));
+    copies.extend(put_range(&packs, 40..80));
     for number in [3, 50, 79] {
         assert!(delete(&packs, number));
         assert!(!delete(&packs, number));
         copies.remove(&number);
     }
-    holds(&packs, &copies);
+    assert_holds(&packs, &copies);
     drop(packs);
 
     for what in ["as it was", "an earlier one", ".sst", ".log", "MANIFEST", "none"] {
@@ -152,27 +152,27 @@ fn whatever_is_left_of_the_index_what_was_acknowledged_is_there() {
             }
         }
         let packs = open(dir.path());
-        holds(&packs, &copies);
+        assert_holds(&packs, &copies);
         put(&packs, 1000, b"more");
         assert!(delete(&packs, 1000), "{what}");
-        clear_up(&packs, |_| {});
-        holds(&packs, &copies);
+        compact(&packs, |_| {});
+        assert_holds(&packs, &copies);
     }
 }
 
 /// The copies in removed segments are reported as gone, and later records must not be attributed to an old segment.
 #[test]
-fn segments_that_were_taken_away_harm_no_later_ones() {
+fn removed_segments_do_not_affect_later_ones() {
     let dir = TempDir::new().expect("a temporary directory");
     for _ in 0..3 {
-        some(&open(dir.path()), 0..5);
+        put_range(&open(dir.path()), 0..5);
     }
     segments(dir.path()).iter().for_each(|segment| fs::remove_file(segment).expect("removed"));
     let packs = open(dir.path());
-    holds(&packs, &Copies::new());
+    assert_holds(&packs, &Copies::new());
     put(&packs, 100, b"later");
     assert!(delete(&packs, 100));
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     put(&packs, 101, b"later still");
     drop(packs);
     assert_eq!(read(&open(dir.path()), 101), Some(Ok(b"later still".to_vec())));
@@ -182,11 +182,11 @@ fn segments_that_were_taken_away_harm_no_later_ones() {
 #[test]
 fn segments_that_are_put_back_harm_no_later_copy_and_are_found_by_a_rebuilt_index() {
     let (dir, aside) = (TempDir::new().expect("a temporary directory"), TempDir::new().expect("another"));
-    let mut copies = some(&open(dir.path()), 0..5);
+    let mut copies = put_range(&open(dir.path()), 0..5);
     let moved = segments(dir.path());
     let aside = |segment: &Path| aside.path().join(segment.file_name().expect("a name"));
     moved.iter().for_each(|segment| fs::rename(segment, aside(segment)).expect("moved"));
-    let later = some(&open(dir.path()), 100..105);
+    let later = put_range(&open(dir.path()), 100..105);
     for segment in &moved {
         assert!(!segment.exists(), "the number of {} was reused", segment.display());
         fs::rename(aside(segment), segment).expect("moved back");
@@ -198,45 +198,48 @@ fn segments_that_are_put_back_harm_no_later_copy_and_are_found_by_a_rebuilt_inde
     drop(packs);
     fs::remove_dir_all(dir.path().join("index")).expect("removed");
     copies.extend(later);
-    holds(&open(dir.path()), &copies);
+    assert_holds(&open(dir.path()), &copies);
 }
 
 /// A read or a scrub also detects a segment that is removed while the process runs.
 #[test]
-fn a_segment_that_goes_is_noticed() {
+fn detects_a_removed_segment() {
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
-    some(&packs, 0..5);
+    put_range(&packs, 0..5);
     segments(dir.path()).iter().for_each(|segment| fs::remove_file(segment).expect("removed"));
-    assert!(matches!(packs.find(blob(1)), Err(StoreError::Damaged { .. })));
+    assert!(matches!(packs.find(blob(1)), Err(BlobStoreError::Damaged { .. })));
     let mut damaged = Vec::new();
-    let swept = packs.sweep(None, u32::MAX, |copy| damaged.push(copy.blob_id)).expect("read").expect("one");
+    let swept = packs.scrub_segment(None, u32::MAX, |copy| damaged.push(copy.blob_id)).expect("read").expect("one");
     assert_eq!((swept.damaged, damaged.len()), (5, 5));
 }
 
 #[test]
-fn where_room_is_scarce_less_is_left_lying() {
+fn compacts_more_when_space_is_scarce() {
     const SIZE: usize = 128 << 10;
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
     (0..600).for_each(|number| put(&packs, number, &content(number, SIZE)));
     assert!((0..600).filter(|number| number % 10 < 3).all(|number| delete(&packs, number)));
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     let took = || segments(dir.path()).iter().map(|file| fs::metadata(file).expect("there").len()).sum::<u64>();
     let before = took();
-    while packs.clear_up(&disk_with(20 << 20), |_| (), |_| {}).expect("cleared up") {}
+    while packs.compact(&disk_with(20 << 20), |_| (), |_| {}).expect("cleared up") {}
     assert_eq!(took(), before, "nothing is moved that might not find room, or take that of deletions");
-    while packs.clear_up(&disk_with(DISK / 12), |_| (), |_| {}).expect("cleared up") {}
+    while packs.compact(&disk_with(DISK / 12), |_| (), |_| {}).expect("cleared up") {}
     let (after, left) = (took(), 420 * SIZE as u64);
     assert!(before > left * 4 / 3 && after < left * 4 / 3, "{before} and {after} bytes for {left}");
-    holds(&packs, &(0..600).filter(|number| number % 10 >= 3).map(|number| (number, content(number, SIZE))).collect());
+    assert_holds(
+        &packs,
+        &(0..600).filter(|number| number % 10 >= 3).map(|number| (number, content(number, SIZE))).collect(),
+    );
 }
 
 #[test]
-fn half_a_record_at_the_end_is_none() {
+fn ignores_a_torn_last_record() {
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
-    let copies = some(&packs, 1..20);
+    let copies = put_range(&packs, 1..20);
     put(&packs, 20, &content(20, 500));
     drop(packs);
     let segment = segments(dir.path()).pop().expect("one");
@@ -248,7 +251,7 @@ fn half_a_record_at_the_end_is_none() {
         for left in [&zeros[..], &whole[..end - cut]] {
             fs::write(&segment, left).expect("written");
             fs::remove_dir_all(dir.path().join("index")).expect("removed");
-            holds(&open(dir.path()), &copies);
+            assert_holds(&open(dir.path()), &copies);
         }
     }
 }
@@ -257,10 +260,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
-    fn a_bad_byte_is_one_bad_copy(position in any::<prop::sample::Index>(), without_index in any::<bool>()) {
+    fn corrupt_byte_damages_only_one_copy(position in any::<prop::sample::Index>(), without_index in any::<bool>()) {
         let dir = TempDir::new().expect("a temporary directory");
         let packs = open(dir.path());
-        let copies = some(&packs, 1..30);
+        let copies = put_range(&packs, 1..30);
         drop(packs);
         let segment = segments(dir.path()).pop().expect("one");
         flip(&segment, position.index(end(&fs::read(&segment).expect("read"))));
@@ -275,21 +278,21 @@ proptest! {
 
 /// A user uploads the bytes of a record, and the header that precedes them is damaged.
 #[test]
-fn bytes_that_look_like_a_record_are_none() {
+fn content_is_not_mistaken_for_a_record() {
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
     put(&packs, 1, b"deleted");
     assert!(delete(&packs, 1));
-    let record = fs::read(&segments(dir.path())[0]).expect("read")[..HEAD + 7].to_vec();
+    let record = fs::read(&segments(dir.path())[0]).expect("read")[..HEADER_BYTES + 7].to_vec();
     put(&packs, 2, &record);
     drop(packs);
-    flip(&segments(dir.path())[0], 2 * HEAD + 7 + 20);
+    flip(&segments(dir.path())[0], 2 * HEADER_BYTES + 7 + 20);
     fs::remove_dir_all(dir.path().join("index")).expect("removed");
-    holds(&open(dir.path()), &Copies::new());
+    assert_holds(&open(dir.path()), &Copies::new());
 }
 
 #[test]
-fn what_deleted_copies_took_is_given_back() {
+fn reclaims_the_space_of_deleted_copies() {
     const SIZE: usize = 128 << 10;
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
@@ -305,25 +308,25 @@ fn what_deleted_copies_took_is_given_back() {
         assert!(delete(&packs, number));
         copies.remove(&number);
     }
-    flip(&segments(dir.path())[0], HEAD * 6 + SIZE * 5 + 1000);
+    flip(&segments(dir.path())[0], HEADER_BYTES * 6 + SIZE * 5 + 1000);
     let mut damaged = Vec::new();
-    clear_up(&packs, |copy| damaged.push(copy.blob_id));
+    compact(&packs, |copy| damaged.push(copy.blob_id));
     assert_eq!(damaged, [blob(bad)], "it stays where it is, and is told of");
     assert!(matches!(read(&packs, bad), Some(Err(_))));
     assert!(delete(&packs, bad));
     copies.remove(&bad);
-    clear_up(&packs, |copy| damaged.push(copy.blob_id));
+    compact(&packs, |copy| damaged.push(copy.blob_id));
     let left: u64 = segments(dir.path()).iter().map(|file| fs::metadata(file).expect("there").len()).sum();
     assert!(left < 2 * segment_bytes(), "{left} bytes for {}", copies.len() * SIZE);
-    holds(&packs, &copies);
+    assert_holds(&packs, &copies);
     drop(packs);
-    holds(&open(dir.path()), &copies);
+    assert_holds(&open(dir.path()), &copies);
     fs::remove_dir_all(dir.path().join("index")).expect("removed");
-    holds(&open(dir.path()), &copies);
+    assert_holds(&open(dir.path()), &copies);
 }
 
 #[test]
-fn many_at_once_are_all_there() {
+fn stores_all_concurrent_puts() {
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
     std::thread::scope(|scope| {
@@ -340,10 +343,10 @@ fn many_at_once_are_all_there() {
         }
     });
     let copies = (0..640).filter(|number| number % 4 != 0).map(|number| (number, content(number, 2000))).collect();
-    holds(&packs, &copies);
+    assert_holds(&packs, &copies);
     drop(packs);
     fs::remove_dir_all(dir.path().join("index")).expect("removed");
-    holds(&open(dir.path()), &copies);
+    assert_holds(&open(dir.path()), &copies);
 }
 
 /// A blob is deleted and stored again as another copy. Compaction moves that copy and drops the deletion record of the
@@ -356,63 +359,64 @@ fn a_copy_that_came_back_and_was_moved_outlives_the_index() {
     put_as(&packs, 50, 1, b"the first copy");
     put(&packs, 7, b"it is damaged, and keeps its segment from being cleared away");
     drop(packs);
-    flip(&segments(dir.path())[0], 2 * HEAD + 20);
+    flip(&segments(dir.path())[0], 2 * HEADER_BYTES + 20);
     let packs = open(dir.path());
     assert!(delete(&packs, 50));
     put_as(&packs, 50, 2, b"the second copy");
     drop(packs);
     let packs = open(dir.path());
     put(&packs, 51, b"behind it all");
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     assert_eq!(segments(dir.path()).len(), 2, "the first and the last are left");
     drop(packs);
     fs::remove_dir_all(dir.path().join("index")).expect("removed");
     let packs = open(dir.path());
-    holds(&packs, &Copies::from([(50, b"the second copy".to_vec()), (51, b"behind it all".to_vec())]));
+    assert_holds(&packs, &Copies::from([(50, b"the second copy".to_vec()), (51, b"behind it all".to_vec())]));
     assert_eq!(packs.head(blob(50)).expect("known").map(|copy| copy.copy_id), Some(CopyId(2)));
 }
 
 #[test]
-fn a_large_index_that_was_lost_is_made_beside_all_else() {
+fn rebuilds_a_large_index_in_the_background() {
     let dir = TempDir::new().expect("a temporary directory");
     let mut copies = Copies::new();
     for round in 0..10 {
-        copies.extend(some(&open(dir.path()), round * 10..round * 10 + 10));
+        copies.extend(put_range(&open(dir.path()), round * 10..round * 10 + 10));
     }
     fs::remove_dir_all(dir.path().join("index")).expect("removed");
     let packs = open(dir.path());
-    assert!(packs.is_unknown());
-    assert!(matches!(packs.find(blob(1)), Err(StoreError::Unready)));
-    assert!(matches!(packs.copies(&(0..=u128::MAX)), Err(StoreError::Unready)), "no copy is said to be missing");
-    clear_up(&packs, |_| {});
-    holds(&packs, &copies);
+    assert!(packs.is_index_lost());
+    assert!(matches!(packs.find(blob(1)), Err(BlobStoreError::Unready)));
+    assert!(matches!(packs.copies(&(0..=u128::MAX)), Err(BlobStoreError::Unready)), "no copy is said to be missing");
+    compact(&packs, |_| {});
+    assert_holds(&packs, &copies);
     drop(packs);
-    holds(&open(dir.path()), &copies);
+    assert_holds(&open(dir.path()), &copies);
 }
 
 #[test]
-fn a_look_at_everything_finds_what_nobody_reads() {
+fn scrub_finds_damage_in_unread_copies() {
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
-    let copies = some(&packs, 1..40);
+    let copies = put_range(&packs, 1..40);
     assert!(delete(&packs, 39));
     let segment = segments(dir.path()).pop().expect("one");
-    let at =
-        |number: u32| HEAD * number as usize + (1..=number).map(|before| before as usize * 37 % 3000).sum::<usize>();
+    let at = |number: u32| {
+        HEADER_BYTES * number as usize + (1..=number).map(|before| before as usize * 37 % 3000).sum::<usize>()
+    };
     // Damage the data of one copy and the header of another.
     flip(&segment, at(10) - 1);
     flip(&segment, at(20) + 5);
     let mut damaged = Vec::new();
-    let swept = packs.sweep(None, u32::MAX, |copy| damaged.push(copy.blob_id)).expect("read").expect("one");
+    let swept = packs.scrub_segment(None, u32::MAX, |copy| damaged.push(copy.blob_id)).expect("read").expect("one");
     damaged.sort_unstable();
     assert_eq!(damaged, [blob(10), blob(21)]);
     assert_eq!((swept.copies, swept.damaged), (copies.len() as u64 - 1, 2));
-    assert_eq!(packs.sweep(Some(swept.segment), u32::MAX, |_| ()).expect("read"), None);
+    assert_eq!(packs.scrub_segment(Some(swept.segment), u32::MAX, |_| ()).expect("read"), None);
 }
 
 /// A copy is invisible until it is durable, and an operation on its blob can wait for that.
 #[test]
-fn what_is_on_its_way_is_waited_for() {
+fn operations_wait_for_a_pending_write() {
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
     let copy = CopyRecord {
@@ -424,19 +428,21 @@ fn what_is_on_its_way_is_waited_for() {
     };
     packs.put(&copy, b"bytes").expect("written");
     assert_eq!(packs.head(blob(7)).expect("known"), None, "not before it is durable");
-    packs.rest(blob(7));
+    packs.wait_for_blob(blob(7));
     assert_eq!(packs.head(blob(7)).expect("known"), Some(copy));
 }
 
 #[test]
 fn a_segment_of_a_newer_format_is_refused_and_nothing_is_lost() {
     let dir = TempDir::new().expect("a temporary directory");
-    let copies = some(&open(dir.path()), 0..10);
+    let copies = put_range(&open(dir.path()), 0..10);
     let newer = segments(dir.path())[0].with_file_name("00000002.2");
     std::fs::write(&newer, "whatever it has").expect("written");
-    let refused =
-        Packs::open(dir.path(), [0; 16], &crate::store::Fence::default()).err().expect("it is refused").to_string();
+    let refused = PackStore::open(dir.path(), [0; 16], &crate::store::SyncFence::default())
+        .err()
+        .expect("it is refused")
+        .to_string();
     assert!(refused.contains("00000002.2") && refused.contains("start the release that wrote it"), "{refused}");
     std::fs::remove_file(newer).expect("it is still there");
-    holds(&open(dir.path()), &copies);
+    assert_holds(&open(dir.path()), &copies);
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn first_segment(store: &Store) -> std::path::PathBuf {
+fn first_segment(store: &BlobStore) -> std::path::PathBuf {
     let folders = recovery::files_of(&store.layout.packs).expect("listed");
     folders.iter().map(|dir| dir.path().join("00000001")).find(|path| path.exists()).expect("there is one")
 }
@@ -101,8 +101,8 @@ fn a_used_folder_that_is_missing_or_empty_stops_the_start() {
         if has_mount_point {
             fs::create_dir(&folder).expect("made");
         }
-        let room = Room { capacity: None, pack_below: 10 };
-        let error = Store::open(dir.path(), room, SharedClock::system()).expect_err("refused").to_string();
+        let room = BlobStoreOptions { capacity: None, pack_below: 10 };
+        let error = BlobStore::open(dir.path(), room, SharedClock::system()).expect_err("refused").to_string();
         assert!(error.contains(&format!("{}: it is missing", folder.display())), "{error}");
         assert!(if has_mount_point { is_empty(&folder) } else { !folder.exists() }, "{name} is unchanged");
 

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use ringmaster_client::blobs::{BlobError, ServerAddress};
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::batch::{self, Part};
-use ringmaster_protocol::blob::CopyRequest;
-use ringmaster_protocol::capability::{Capability, Method};
+use ringmaster_protocol::batch::{self, BatchReadRange};
+use ringmaster_protocol::blob::CopyBlobRequest;
+use ringmaster_protocol::capability::{Capability, CapabilityMethod};
 use ringmaster_protocol::problem::Problem;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::signature::SigningKey;
-use ringmaster_trust::{Credentials, Identity, Members};
+use ringmaster_trust::{MemberClients, MemberCredentials, MemberIdentity};
 use ringmaster_types::injected_bug::InjectedBug;
 use ringmaster_types::{BlobId, CopyId, Epoch, NodeId, ServerId, ServerUuid};
 
@@ -21,12 +21,12 @@ use crate::support::*;
 /// A directory node presents an unsigned capability, and another file server one that a directory node has signed.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_call_needs_its_own_capability() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("stored");
-    let (node, server) = (as_node(&it.at()), as_member(Identity::FileServer(ServerUuid(77)), &it.at()));
+    let (node, server) = (as_node(&it.at()), as_member(MemberIdentity::FileServer(ServerUuid(77)), &it.at()));
     // The server waits two seconds for news of an unknown epoch before it refuses, so these calls are sent together.
     let mut unknown_epochs = Vec::new();
-    for (method, is_node) in Method::ALL.into_iter().flat_map(|method| [(method, true), (method, false)]) {
+    for (method, is_node) in CapabilityMethod::ALL.into_iter().flat_map(|method| [(method, true), (method, false)]) {
         let http = if is_node { &node } else { &server };
         let blob_id = method.names_blob().then_some(BLOB);
         let good = Capability {
@@ -39,7 +39,7 @@ async fn every_call_needs_its_own_capability() {
         };
         let now_ms = SharedClock::system().wall_ms();
         let signed = |key: &SigningKey| good.sign(key, now_ms + 60_000);
-        let other_method = if method == Method::Get { Method::Head } else { Method::Get };
+        let other_method = if method == CapabilityMethod::Get { CapabilityMethod::Head } else { CapabilityMethod::Get };
         let sign = |capability: &Capability| {
             if is_node { capability.mint() } else { capability.sign(&tls::signer(&secret()), now_ms + 60_000) }
         };
@@ -81,16 +81,18 @@ async fn every_call_needs_its_own_capability() {
         // With the right capability the call is authorized, and its status depends on the stored copy.
         let response = call(http, &it.server.url, method, mint(&|_| ())).await;
         let expected = match method {
-            Method::Put => 409,
-            Method::Copy => 409,
-            Method::Delete => 204,
-            Method::Get | Method::Head | Method::Inventory | Method::Verify => 200,
-            Method::Scrub => 202,
+            CapabilityMethod::Put => 409,
+            CapabilityMethod::Copy => 409,
+            CapabilityMethod::Delete => 204,
+            CapabilityMethod::Get | CapabilityMethod::Head | CapabilityMethod::Inventory | CapabilityMethod::Verify => {
+                200
+            }
+            CapabilityMethod::Scrub => 202,
             // Each part of a batch has its own outcome.
-            Method::PutBatch | Method::GetBatch | Method::DeleteBatch => 200,
+            CapabilityMethod::PutBatch | CapabilityMethod::GetBatch | CapabilityMethod::DeleteBatch => 200,
         };
         assert_eq!(response.status().as_u16(), expected, "{method:?}");
-        if matches!(method, Method::Delete | Method::DeleteBatch) {
+        if matches!(method, CapabilityMethod::Delete | CapabilityMethod::DeleteBatch) {
             put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("stored again");
         }
     }
@@ -101,14 +103,14 @@ async fn every_call_needs_its_own_capability() {
 async fn expect_refusal(
     http: &reqwest::Client,
     url: &str,
-    method: Method,
+    method: CapabilityMethod,
     description: &str,
     capability: Option<String>,
     status: u16,
 ) {
     let response = call(http, url, method, capability).await;
     assert_eq!(response.status().as_u16(), status, "{method:?} with a capability that is {description}");
-    if method != Method::Head {
+    if method != CapabilityMethod::Head {
         assert_eq!(response.headers()["content-type"], "application/problem+json");
         let problem: Problem = response.json().await.expect("a problem document");
         assert_eq!(problem.status, status);
@@ -118,17 +120,19 @@ async fn expect_refusal(
 
 /// A starting file server's own clock may be wrong, so relying on it could accept capabilities that expired long ago.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_signed_waits_until_the_time_is_told() {
-    let directory = Directory::new();
+async fn signed_capabilities_need_the_directory_time() {
+    let directory = FakeDirectory::new();
     directory.with_ledger(|ledger| ledger.has_no_time = true);
-    let it = Single::of(directory).await;
+    let it = SingleServerCluster::of(directory).await;
     put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("a directory node needs no clock");
-    let server = as_member(Identity::FileServer(ServerUuid(77)), &it.at());
+    let server = as_member(MemberIdentity::FileServer(ServerUuid(77)), &it.at());
     let (at, blob_id) = (it.at(), Some(BLOB));
     let (cluster_id, server_id) = (CLUSTER, at.server_id);
-    let read = Capability { method: Method::Get, cluster_id, server_id, epoch: None, blob_id, max_bytes: 100 };
+    let read =
+        Capability { method: CapabilityMethod::Get, cluster_id, server_id, epoch: None, blob_id, max_bytes: 100 };
     let signed = read.sign(&tls::signer(&secret()), SharedClock::system().wall_ms() + 60_000);
-    let status = async || call(&server, &it.server.url, Method::Get, Some(signed.clone())).await.status().as_u16();
+    let status =
+        async || call(&server, &it.server.url, CapabilityMethod::Get, Some(signed.clone())).await.status().as_u16();
     assert_eq!(status().await, 503);
     it.directory.with_ledger(|ledger| ledger.has_no_time = false);
     let deadline = Instant::now() + DEADLINE;
@@ -140,29 +144,31 @@ async fn what_is_signed_waits_until_the_time_is_told() {
 
 /// Callers without a certificate of the cluster are refused, and so are members with another role.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_directory_nodes_and_file_servers_are_answered() {
-    let it = Single::start().await;
+async fn serves_only_directory_nodes_and_file_servers() {
+    let it = SingleServerCluster::start().await;
     put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("stored");
-    let (url, get) = (format!("{}/blobs/{BLOB}", it.server.url), capability(&it.at(), Method::Get, Some(BLOB)));
-    for role in [Identity::LockService, Identity::Operator] {
+    let (url, get) =
+        (format!("{}/blobs/{BLOB}", it.server.url), capability(&it.at(), CapabilityMethod::Get, Some(BLOB)));
+    for role in [MemberIdentity::LockService, MemberIdentity::Operator] {
         let answer = as_member(role, &it.at()).get(&url).bearer_auth(&get).send().await.expect("an answer");
         assert_eq!(answer.status().as_u16(), 403, "{role}");
     }
     let clock = ringmaster_platform::clock::SharedClock::system();
-    let expected = Identity::FileServer(it.at().uuid);
-    let nobody = Credentials::new(tls::authority(&secret()).public(), clock.clone());
-    let foreign = Credentials::new(tls::authority(&secret()).public(), clock.clone());
+    let expected = MemberIdentity::FileServer(it.at().uuid);
+    let nobody = MemberCredentials::new(tls::authority(&secret()).public(), clock.clone());
+    let foreign = MemberCredentials::new(tls::authority(&secret()).public(), clock.clone());
     let (seed, theirs) = ([5; 32], tls::authority(&ClusterSecret::from_bytes([1; 32])));
     let key = SigningKey::from_seed(&seed).public();
     foreign
-        .show(theirs.issue(Identity::Directory(NodeId(1)), key, clock.wall_ms()).expect("issued"), &seed)
+        .show(theirs.issue(MemberIdentity::Directory(NodeId(1)), key, clock.wall_ms()).expect("issued"), &seed)
         .expect("a key");
-    let ended = Credentials::new(tls::authority(&secret()).public(), clock.clone());
+    let ended = MemberCredentials::new(tls::authority(&secret()).public(), clock.clone());
     let before = clock.wall_ms() - 31 * 24 * 3600 * 1000;
-    let certificate = tls::authority(&secret()).issue(Identity::Directory(NodeId(1)), key, before).expect("issued");
+    let certificate =
+        tls::authority(&secret()).issue(MemberIdentity::Directory(NodeId(1)), key, before).expect("issued");
     ended.show(certificate, &seed).expect("a key");
     for (who, credentials) in [("nobody", nobody), ("another cluster's node", foreign), ("one of last year", ended)] {
-        let client = Members::new(credentials, |client| client).member(expected).expect("a client");
+        let client = MemberClients::new(credentials, |client| client).member(expected).expect("a client");
         client.get(&url).bearer_auth(&get).send().await.expect_err(who);
     }
     // Plain HTTP gets only a hint to use TLS.
@@ -178,9 +184,14 @@ async fn only_directory_nodes_and_file_servers_are_answered() {
     );
 }
 
-async fn call(http: &reqwest::Client, url: &str, method: Method, capability: Option<String>) -> reqwest::Response {
+async fn call(
+    http: &reqwest::Client,
+    url: &str,
+    method: CapabilityMethod,
+    capability: Option<String>,
+) -> reqwest::Response {
     let blob = format!("{url}/blobs/{BLOB}");
-    let copy = CopyRequest {
+    let copy = CopyBlobRequest {
         source_server_id: ServerId(2),
         source_capability: String::new(),
         copy_id: CopyId(2),
@@ -190,20 +201,22 @@ async fn call(http: &reqwest::Client, url: &str, method: Method, capability: Opt
         replaces: Vec::new(),
     };
     let request = match method {
-        Method::Put => http.put(format!("{blob}?copy_id={}", CopyId(2))).body("other"),
-        Method::Get => http.get(blob),
-        Method::Head => http.head(blob),
-        Method::Delete => http.delete(format!("{blob}?copy_id={COPY}")),
-        Method::Copy => http.post(format!("{blob}/copy")).json(&copy),
-        Method::Inventory => http.get(format!("{url}/blobs")),
-        Method::Verify => http.post(format!("{blob}/verify?copy_id={COPY}")),
-        Method::Scrub => http.post(format!("{url}/scrub")),
-        Method::PutBatch => http.post(format!("{url}/blobs")).body(batch::write(&[small(BLOB.0, 5)])),
-        Method::GetBatch => {
-            let part = Part { blob_id: BLOB, start: 0, end: 4 };
+        CapabilityMethod::Put => http.put(format!("{blob}?copy_id={}", CopyId(2))).body("other"),
+        CapabilityMethod::Get => http.get(blob),
+        CapabilityMethod::Head => http.head(blob),
+        CapabilityMethod::Delete => http.delete(format!("{blob}?copy_id={COPY}")),
+        CapabilityMethod::Copy => http.post(format!("{blob}/copy")).json(&copy),
+        CapabilityMethod::Inventory => http.get(format!("{url}/blobs")),
+        CapabilityMethod::Verify => http.post(format!("{blob}/verify?copy_id={COPY}")),
+        CapabilityMethod::Scrub => http.post(format!("{url}/scrub")),
+        CapabilityMethod::PutBatch => http.post(format!("{url}/blobs")).body(batch::write(&[small(BLOB.0, 5)])),
+        CapabilityMethod::GetBatch => {
+            let part = BatchReadRange { blob_id: BLOB, start: 0, end: 4 };
             http.post(format!("{url}/blobs/read")).body(batch::write_parts(&[part]))
         }
-        Method::DeleteBatch => http.post(format!("{url}/blobs/delete")).body(batch::write_deletions(&[(BLOB, COPY)])),
+        CapabilityMethod::DeleteBatch => {
+            http.post(format!("{url}/blobs/delete")).body(batch::write_deletions(&[(BLOB, COPY)]))
+        }
     };
     let request = match capability {
         Some(capability) => request.bearer_auth(capability),

@@ -12,22 +12,22 @@ use tokio::net::TcpStream;
 
 use super::{BLOB, COPY};
 use crate::support::*;
-use ringmaster_client::blobs::{BlobError, Blobs, CopyOrder, ServerAddress, StoredCopy};
+use ringmaster_client::blobs::{BlobClient, BlobError, ServerAddress, ServerCopyRequest, StoredCopy};
 use ringmaster_platform::crc::BlobCrc;
-use ringmaster_protocol::blob::{Digests, Receipt, headers};
-use ringmaster_protocol::capability::Method;
-use ringmaster_trust::Identity;
+use ringmaster_protocol::blob::{BlobDigests, BlobReceipt, headers};
+use ringmaster_protocol::capability::CapabilityMethod;
+use ringmaster_trust::MemberIdentity;
 use ringmaster_types::{BlobId, Epoch, ServerId, ServerUuid};
 
 const MIB: usize = 1024 * 1024;
 
-fn digests_of(bytes: &[u8]) -> Digests {
+fn digests_of(bytes: &[u8]) -> BlobDigests {
     let mut crc = BlobCrc::default();
     crc.update(bytes);
-    Digests { sha256: sha256(bytes), crc: crc.finish() }
+    BlobDigests { sha256: sha256(bytes), crc: crc.finish() }
 }
 
-async fn put_hashed(to: &ServerAddress, bytes: &[u8], digests: Option<Digests>) -> Result<StoredCopy, BlobError> {
+async fn put_hashed(to: &ServerAddress, bytes: &[u8], digests: Option<BlobDigests>) -> Result<StoredCopy, BlobError> {
     client().put_hashed(to, new_copy(BLOB, COPY, Some(bytes.len() as u64)), body(bytes), ready(digests).boxed()).await
 }
 
@@ -42,12 +42,21 @@ fn flipped(bytes: &[u8], at: usize) -> Vec<u8> {
     bytes
 }
 
-fn order(source: ServerAddress, bytes: &[u8]) -> CopyOrder {
+fn order(source: ServerAddress, bytes: &[u8]) -> ServerCopyRequest {
     let (size, sha256) = (bytes.len() as u64, sha256(bytes));
-    CopyOrder { blob_id: BLOB, copy_id: COPY, source, size, sha256, bytes_per_second: None, replaces: Vec::new() }
+    ServerCopyRequest {
+        blob_id: BLOB,
+        copy_id: COPY,
+        source,
+        size,
+        sha256,
+        bytes_per_second: None,
+        replaces: Vec::new(),
+    }
 }
 
-/// A TCP relay to `url` that flips one bit, once, after a mebibyte in either direction. Returns its URL and whether it has.
+/// A TCP relay to `url` that flips one bit, once, after a mebibyte in either direction. Returns its URL and whether it
+/// has.
 async fn faulty_link(url: &str) -> (String, Arc<AtomicBool>) {
     async fn relay(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, has_flipped: Arc<AtomicBool>) {
         let (mut buffer, mut relayed) = (vec![0; 8192], 0);
@@ -77,7 +86,7 @@ async fn faulty_link(url: &str) -> (String, Arc<AtomicBool>) {
 /// `put` is how a directory node of an earlier release sends a copy.
 #[tokio::test(flavor = "multi_thread")]
 async fn uploads_with_and_without_digests_store_the_same_copy() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let sizes = [0, 1, 4096, 256 * 1024 - 1, 256 * 1024, 300_001, MIB - 1, MIB, MIB + 1, 2 * MIB, 3 * MIB + 300_001];
     for (number, size) in (0..).zip(sizes) {
         let bytes = content(size);
@@ -93,9 +102,9 @@ async fn uploads_with_and_without_digests_store_the_same_copy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_server_records_the_digest_without_computing_it() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let bytes = content(300_000);
-    let digests = Digests { sha256: sha256(b"as sent"), ..digests_of(&bytes) };
+    let digests = BlobDigests { sha256: sha256(b"as sent"), ..digests_of(&bytes) };
     put_hashed(&it.at(), &bytes, Some(digests)).await.expect("stored");
     assert_eq!(it.blobs.head(&it.at(), BLOB).await.expect("there").sha256, digests.sha256);
 }
@@ -108,10 +117,10 @@ async fn a_server_of_an_earlier_release_gets_only_the_blob_and_hashes_it_itself(
     let (server_id, epoch) = (at.server_id, at.epoch);
     let store = move |bytes: Bytes| {
         let (size, sha256) = (bytes.len() as u64, sha256(&bytes));
-        ready(Json(Receipt { cluster_id: CLUSTER, server_id, epoch, copy_id: COPY, size, sha256 }))
+        ready(Json(BlobReceipt { cluster_id: CLUSTER, server_id, epoch, copy_id: COPY, size, sha256 }))
     };
     let router = Router::new().route("/blobs/{blob_id}", axum::routing::put(store));
-    tls::serve(listener, &tls::credentials(&secret(), Identity::FileServer(at.uuid)), router);
+    tls::serve(listener, &tls::credentials(&secret(), MemberIdentity::FileServer(at.uuid)), router);
     let bytes = content(300_000);
     for sent in [bytes.clone(), flipped(&bytes, 5)] {
         let stored = put_hashed(&at, &sent, Some(digests_of(&bytes))).await.expect("stored");
@@ -121,7 +130,7 @@ async fn a_server_of_an_earlier_release_gets_only_the_blob_and_hashes_it_itself(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_stored_without_the_announced_digests() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let bytes = content(MIB + 5);
     let withheld = put_hashed(&it.at(), &bytes, None).await;
     assert!(matches!(withheld, Err(BlobError::BodyBroken(_))), "{withheld:?}");
@@ -137,7 +146,7 @@ async fn nothing_is_stored_without_the_announced_digests() {
         [("trailer", headers::CRC), (headers::LENGTH, "four"), (headers::LENGTH, "3"), (headers::LENGTH, "5")]
     {
         let request = as_node(&it.at()).put(format!("{}/blobs/{BLOB}?copy_id={COPY}", it.server.url));
-        let request = request.bearer_auth(capability(&it.at(), Method::Put, Some(BLOB))).header(name, value);
+        let request = request.bearer_auth(capability(&it.at(), CapabilityMethod::Put, Some(BLOB))).header(name, value);
         assert_eq!(request.body("four").send().await.expect("a response").status(), 400, "{name}: {value}");
         expect_nothing_stored(&it.server).await;
     }
@@ -145,7 +154,7 @@ async fn nothing_is_stored_without_the_announced_digests() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bit_that_flips_after_the_sender_has_hashed_it_is_refused() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     for (size, at) in [(1, 0), (MIB, 0), (MIB, MIB - 1), (2 * MIB + 9, MIB), (2 * MIB + 9, 2 * MIB + 8)] {
         let bytes = content(size);
         let result = put_hashed(&it.at(), &flipped(&bytes, at), Some(digests_of(&bytes))).await;
@@ -156,7 +165,7 @@ async fn a_bit_that_flips_after_the_sender_has_hashed_it_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bit_that_flips_on_the_wire_to_the_server_is_refused() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let ((url, has_flipped), bytes) = (faulty_link(&it.server.url).await, content(2 * MIB));
     let at = ServerAddress { url, ..it.at() };
     put_hashed(&at, &bytes, Some(digests_of(&bytes))).await.expect_err("damaged");
@@ -167,7 +176,7 @@ async fn a_bit_that_flips_on_the_wire_to_the_server_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bit_that_flips_on_the_wire_between_servers_is_fetched_again() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let ((url, has_flipped), bytes) = (faulty_link(&it.server.url).await, content(2 * MIB));
     put_hashed(&it.at(), &bytes, Some(digests_of(&bytes))).await.expect("stored");
     it.directory.with_ledger(|ledger| ledger.servers.values_mut().for_each(|source| source.url.clone_from(&url)));
@@ -182,10 +191,12 @@ async fn a_bit_that_flips_on_the_wire_between_servers_is_fetched_again() {
 /// check.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_between_servers_is_checked_by_its_sha_256() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let bytes = content(2 * MIB);
     let wrong = flipped(&bytes, MIB + 7);
-    put_hashed(&it.at(), &wrong, Some(Digests { sha256: sha256(&bytes), ..digests_of(&wrong) })).await.expect("stored");
+    put_hashed(&it.at(), &wrong, Some(BlobDigests { sha256: sha256(&bytes), ..digests_of(&wrong) }))
+        .await
+        .expect("stored");
     let dir = TempDir::new().expect("a temporary directory");
     let target = Server::start(dir.path(), vec![it.node.clone()]).await;
     let result = it.blobs.copy(&target.address(), order(it.at(), &bytes)).await;

@@ -7,11 +7,11 @@ mod small;
 use crate::support::*;
 use futures_util::{StreamExt, stream};
 use proptest::prelude::*;
-use ringmaster_client::blobs::{BlobError, Blobs, CopyOrder, PutCopy};
+use ringmaster_client::blobs::{BlobClient, BlobError, PutCopy, ServerCopyRequest};
 use ringmaster_protocol::batch;
-use ringmaster_protocol::capability::Method;
+use ringmaster_protocol::capability::CapabilityMethod;
 use ringmaster_protocol::problem::Problem;
-use ringmaster_trust::{Expected, Identity};
+use ringmaster_trust::{ExpectedPeer, MemberIdentity};
 use ringmaster_types::injected_bug::InjectedBug;
 use ringmaster_types::{BlobId, CopyId, ServerId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,7 +22,7 @@ const CHUNK: usize = 64 * 1024;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn blobs_are_put_read_listed_and_deleted() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let sizes = [0, 1, CHUNK, CHUNK + 1, 3 * 1024 * 1024 + 5];
     for (number, size) in sizes.into_iter().enumerate() {
         let bytes = content(size);
@@ -50,18 +50,18 @@ async fn blobs_are_put_read_listed_and_deleted() {
     it.blobs.delete(&it.at(), BlobId(1), COPY).await.expect("no error");
     assert!(matches!(it.blobs.head(&it.at(), BlobId(1)).await, Err(BlobError::Missing { .. })));
     assert!(matches!(get(&it.blobs, &it.at(), BlobId(1), None).await, Err(BlobError::Missing { .. })));
-    let metrics = told(it.server.server.monitored_at(), "/metrics").await;
+    let metrics = get_monitoring(it.server.server.monitored_at(), "/metrics").await;
     assert!(metrics.contains("ringmaster_fileserver_stored_total 10"), "{metrics}");
     assert!(metrics.contains("ringmaster_fileserver_blobs 9"), "{metrics}");
-    assert_eq!(told(it.server.server.monitored_at(), "/healthz").await, "{\"status\":\"ok\"}\n");
+    assert_eq!(get_monitoring(it.server.server.monitored_at(), "/healthz").await, "{\"status\":\"ok\"}\n");
 }
 
 #[test]
-fn any_range_is_the_slice() {
+fn range_reads_match_the_content() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let size = 2 * 1024 * 1024 + 3 * CHUNK + 17;
     let bytes = content(size);
-    let it = runtime.block_on(Single::start());
+    let it = runtime.block_on(SingleServerCluster::start());
     runtime.block_on(put(&it.blobs, &it.at(), BLOB, &bytes)).expect("stored");
     let near_chunk = |chunk: usize, offset: usize| (chunk * CHUNK + offset).saturating_sub(2).min(size);
     let anywhere = prop_oneof![0..=size, (0..size / CHUNK, 0_usize..4).prop_map(move |(c, o)| near_chunk(c, o))];
@@ -78,7 +78,7 @@ fn any_range_is_the_slice() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_same_put_twice_has_the_same_receipt() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let first = put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("stored");
     let second = put(&it.blobs, &it.at(), BLOB, b"some bytes").await.expect("the same");
     assert_eq!(first, second);
@@ -98,8 +98,8 @@ async fn the_same_put_twice_has_the_same_receipt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_breaks_off_is_not_stored() {
-    let it = Single::start().await;
+async fn interrupted_body_is_not_stored() {
+    let it = SingleServerCluster::start().await;
     let broken = || {
         let error = Err(BlobError::BodyBroken("the client hung up".to_owned()));
         stream::iter([Ok(content(300_000).into()), error]).boxed()
@@ -119,13 +119,14 @@ async fn a_body_that_breaks_off_is_not_stored() {
 /// Uses a raw connection, as a third-party client might.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_is_cut_stores_nothing() {
-    let it = Single::start().await;
-    let capability = capability(&it.at(), Method::Put, Some(BLOB));
+    let it = SingleServerCluster::start().await;
+    let capability = capability(&it.at(), CapabilityMethod::Put, Some(BLOB));
     let head =
         format!("PUT /blobs/{BLOB}?copy_id={COPY} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {capability}\r\n");
     let address = it.server.url.strip_prefix("https://").expect("a URL");
     let credentials = tls::node_credentials(&secret());
-    let config = credentials.client(Expected::Member(Identity::FileServer(it.at().uuid))).expect("a configuration");
+    let config =
+        credentials.client(ExpectedPeer::Member(MemberIdentity::FileServer(it.at().uuid))).expect("a configuration");
     let connector = tokio_rustls::TlsConnector::from(std::sync::Arc::new(config));
     for rest in [
         "content-length: 1000\r\n\r\ntoo short".to_owned(),
@@ -138,18 +139,18 @@ async fn a_connection_that_is_cut_stores_nothing() {
         let mut connection = connector.connect(name, connection).await.expect("a handshake");
         connection.write_all(format!("{head}{rest}").as_bytes()).await.expect("sent");
         connection.shutdown().await.expect("closed");
-        let mut answer = String::new();
+        let mut response = String::new();
         // The connection may end in any way except with a success.
-        let _ = connection.read_to_string(&mut answer).await;
-        assert!(!answer.starts_with("HTTP/1.1 2"), "{rest:?} is answered {answer}");
+        let _ = connection.read_to_string(&mut response).await;
+        assert!(!response.starts_with("HTTP/1.1 2"), "{rest:?} is answered {response}");
         assert!(matches!(it.blobs.head(&it.at(), BLOB).await, Err(BlobError::Missing { .. })), "{rest:?}");
     }
     wait_until("temporary files are gone", || it.server.temporary_files() == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_put_that_is_given_up_leaves_nothing() {
-    let it = Single::start().await;
+async fn cancelled_put_leaves_nothing() {
+    let it = SingleServerCluster::start().await;
     for length in [None, Some(100_000_000)] {
         let (blobs, at) = (it.blobs.clone(), it.at());
         let endless = stream::iter([Ok(content(5_000_000).into())]).chain(stream::pending()).boxed();
@@ -163,7 +164,7 @@ async fn a_put_that_is_given_up_leaves_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_more_is_stored_than_allowed() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     for length in [None, Some(200_000)] {
         let copy = PutCopy { max_bytes: 199_999, ..new_copy(BLOB, COPY, length) };
         let result = it.blobs.put(&it.at(), copy, body(&content(200_000))).await;
@@ -175,7 +176,7 @@ async fn no_more_is_stored_than_allowed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_is_never_served() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let size = 30 * CHUNK;
     let bytes = content(size);
     let damaged = |number: u128| BlobId(number << 120);
@@ -198,7 +199,7 @@ async fn damage_is_never_served() {
 
     let file = std::fs::File::options().write(true).open(it.server.data_file(damaged(3))).expect("opens");
     file.set_len(size as u64 - 1).expect("cut");
-    trailer::cut_off(&it.server.data_file(damaged(4)));
+    trailer::strip_trailer(&it.server.data_file(damaged(4)));
     trailer::flip_in_record(&it.server.data_file(damaged(5)), 50);
     for number in 3..=5 {
         let read = get(&it.blobs, &it.at(), damaged(number), None).await;
@@ -223,13 +224,13 @@ async fn damage_is_never_served() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_goes_from_server_to_server() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let target_dir = TempDir::new().expect("a temporary directory");
     let target = Server::start(target_dir.path(), vec![it.node.clone()]).await;
     let to = target.address();
     let bytes = content(40 * CHUNK + 3);
     put(&it.blobs, &it.at(), BLOB, &bytes).await.expect("stored");
-    let order = |blob_id| CopyOrder {
+    let order = |blob_id| ServerCopyRequest {
         blob_id,
         copy_id: CopyId(77),
         source: it.at(),
@@ -243,7 +244,7 @@ async fn a_copy_goes_from_server_to_server() {
     assert_eq!(it.blobs.copy(&to, order(BLOB)).await.expect("repeated"), stored);
     assert!(get(&it.blobs, &to, BLOB, None).await.expect("read") == bytes);
     assert!(trailer::read_blob(&target.data_file(BLOB)) == bytes);
-    let other = it.blobs.copy(&to, CopyOrder { copy_id: CopyId(78), ..order(BLOB) }).await;
+    let other = it.blobs.copy(&to, ServerCopyRequest { copy_id: CopyId(78), ..order(BLOB) }).await;
     assert!(matches!(&other, Err(BlobError::Refused { server_id, .. }) if *server_id == to.server_id), "{other:?}");
 
     let source_id = it.at().server_id;
@@ -259,10 +260,10 @@ async fn a_copy_goes_from_server_to_server() {
         assert!(corrupt(&result), "{damaged_byte}: {result:?}");
     }
     put(&it.blobs, &it.at(), BlobId(4), &bytes).await.expect("stored");
-    let wrong_digest = it.blobs.copy(&to, CopyOrder { sha256: sha256(b"other"), ..order(BlobId(4)) }).await;
+    let wrong_digest = it.blobs.copy(&to, ServerCopyRequest { sha256: sha256(b"other"), ..order(BlobId(4)) }).await;
     assert!(corrupt(&wrong_digest), "{wrong_digest:?}");
     for size in [bytes.len() as u64 - 1, bytes.len() as u64 + 1] {
-        let wrong_size = it.blobs.copy(&to, CopyOrder { size, ..order(BlobId(4)) }).await;
+        let wrong_size = it.blobs.copy(&to, ServerCopyRequest { size, ..order(BlobId(4)) }).await;
         assert!(corrupt(&wrong_size), "{wrong_size:?}");
     }
     let missing = it.blobs.copy(&to, order(BlobId(5))).await;
@@ -285,13 +286,13 @@ async fn a_copy_goes_from_server_to_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_requests_are_told_what_is_wrong() {
-    let it = Single::start().await;
+async fn bad_requests_get_explanatory_errors() {
+    let it = SingleServerCluster::start().await;
     let http = as_node(&it.at());
     let url = &it.server.url;
-    let put_capability = capability(&it.at(), Method::Put, Some(BLOB));
-    let copy_capability = capability(&it.at(), Method::Copy, Some(BLOB));
-    let batch_capability = capability(&it.at(), Method::PutBatch, None);
+    let put_capability = capability(&it.at(), CapabilityMethod::Put, Some(BLOB));
+    let copy_capability = capability(&it.at(), CapabilityMethod::Copy, Some(BLOB));
+    let batch_capability = capability(&it.at(), CapabilityMethod::PutBatch, None);
     let requests = [
         (http.get(format!("{url}/blobs/../../etc/passwd")), 404),
         (http.get(format!("{url}/blobs/..%2F..%2Fetc%2Fpasswd")), 400),
@@ -321,7 +322,7 @@ fn planted_delete_without_copy_id() {
 
 #[test]
 fn the_same_of_packs() {
-    expect_the_same_of_packs(
+    rerun_with_packs(
         module_path!(),
         &["a_small_copy_that_the_disk_does_not_give_holds_up_no_other", "small_copies_that_go_together_share_no_fate"],
     );

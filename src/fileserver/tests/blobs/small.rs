@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ringmaster_client::blobs::{BlobError, Blobs};
+use ringmaster_client::blobs::{BlobClient, BlobError};
 use ringmaster_platform::local::flags;
 use ringmaster_protocol::batch::{BatchedCopy, MAX_COPY_BYTES};
 use ringmaster_types::{BlobId, CopyId};
@@ -21,7 +21,7 @@ pub(crate) fn small(id: u128, size: usize) -> BatchedCopy {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn small_copies_that_go_together_share_no_fate() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     put(&it.blobs, &it.at(), BLOB, b"another copy").await.expect("stored");
     let stored = || metric(it.server.server.monitored_at(), "stored_total");
     let before = stored().await;
@@ -61,7 +61,7 @@ async fn small_copies_that_go_together_share_no_fate() {
 /// The disk hangs on one copy, as when it keeps retrying a bad sector.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_small_copy_that_the_disk_does_not_give_holds_up_no_other() {
-    let it = Single::start().await;
+    let it = SingleServerCluster::start().await;
     let at = it.at();
     for id in 0..20 {
         it.blobs.put_small(&at, small(id, 100)).await.expect("stored");

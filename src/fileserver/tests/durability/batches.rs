@@ -6,11 +6,11 @@ use ringmaster_protocol::batch::BatchedCopy;
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn room_or_inodes_that_end_in_mid_batch_cost_no_copy_that_has_its_receipt() {
+async fn acknowledged_copies_survive_running_out_of_space_or_inodes_in_a_batch() {
     // In the last case, every second copy has a file of its own.
     for (options, pack_below) in [("16m", PACKED), ("16m", 0), ("64m,nr_inodes=100", 60_000)] {
         let Some(disk) = SmallDisk::mount(options) else { return };
-        let directory = Directory::new();
+        let directory = FakeDirectory::new();
         let node = directory.node().await;
         let process = Process::start_packing(&directory, &node, disk.0.path(), pack_below).await;
         let (blobs, bytes) = (client(), |id: u128| content(60_000 + id as usize % 2));

@@ -11,16 +11,16 @@ use axum::{Extension, Json, Router};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::api::ServerState;
-use ringmaster_protocol::health::Health;
-use ringmaster_protocol::inventory::{InventoryAgreement, InventoryAnswer, InventoryReport, InventorySum};
-use ringmaster_protocol::join::{JoinAnswer, JoinRequest};
+use ringmaster_protocol::api::ServerStateName;
+use ringmaster_protocol::health::FileServerHealth;
+use ringmaster_protocol::inventory::{InventoryReport, InventoryResponse, InventorySum, InventorySumResponse};
+use ringmaster_protocol::join::{JoinRequest, JoinResponse};
 use ringmaster_protocol::problem::{Code, Problem};
 use ringmaster_protocol::registration::{
-    HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest, ServerEntry,
+    HeartbeatRequest, HeartbeatResponse, RegisterRequest, RegisterResponse, ServerEntry,
 };
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_trust::{Identity, Members, Proven};
+use ringmaster_trust::{AuthenticatedPeer, MemberClients, MemberIdentity};
 use ringmaster_types::{ClusterId, Epoch, PublicKey, ServerId, ServerUuid};
 
 use super::{CLUSTER, bind, secret};
@@ -28,20 +28,20 @@ use ringmaster_harness::tls;
 
 /// The responses that a test configures, and the requests that the directory has received.
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub(crate) struct DirectoryLedger {
     pub(crate) cluster_id: Option<ClusterId>,
     pub(crate) servers: BTreeMap<u128, ServerEntry>,
     pub(crate) keys: BTreeMap<u128, PublicKey>,
     /// Whether heartbeat responses say that the server is unknown.
     pub(crate) forgotten: bool,
-    pub(crate) state: Option<ServerState>,
+    pub(crate) state: Option<ServerStateName>,
     pub(crate) registrations: u64,
     /// All registration requests, including refused ones.
     pub(crate) requests: Vec<RegisterRequest>,
     /// If set, registrations are refused with this status and message.
     pub(crate) refusal: Option<(u16, &'static str)>,
     /// The number of further registrations that take effect but get an error response.
-    pub(crate) lost_answers: u32,
+    pub(crate) lost_responses: u32,
     /// Whether the nodes have yet to agree on the time.
     pub(crate) has_no_time: bool,
     pub(crate) inventory_ms: Option<u64>,
@@ -55,19 +55,19 @@ pub(crate) struct Ledger {
 
 /// The directory's side of registration and heartbeats.
 #[derive(Clone)]
-pub(crate) struct Directory {
-    pub(crate) ledger: Arc<Mutex<Ledger>>,
+pub(crate) struct FakeDirectory {
+    pub(crate) ledger: Arc<Mutex<DirectoryLedger>>,
     secret: ClusterSecret,
     urls: Arc<Mutex<Vec<String>>>,
 }
 
-impl Directory {
+impl FakeDirectory {
     pub(crate) fn new() -> Self {
         Self::with(secret(), CLUSTER)
     }
 
     pub(crate) fn with(secret: ClusterSecret, cluster_id: ClusterId) -> Self {
-        let ledger = Ledger { cluster_id: Some(cluster_id), ..Ledger::default() };
+        let ledger = DirectoryLedger { cluster_id: Some(cluster_id), ..DirectoryLedger::default() };
         Self { ledger: Arc::new(Mutex::new(ledger)), secret, urls: Arc::default() }
     }
 
@@ -86,7 +86,7 @@ impl Directory {
         url
     }
 
-    pub(crate) fn with_ledger<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
+    pub(crate) fn with_ledger<T>(&self, change: impl FnOnce(&mut DirectoryLedger) -> T) -> T {
         change(&mut self.ledger.lock().expect("not poisoned"))
     }
 
@@ -110,40 +110,41 @@ impl Directory {
     }
 }
 
-type Shown = Extension<Arc<Option<Proven>>>;
+type PeerExtension = Extension<Arc<Option<AuthenticatedPeer>>>;
 
 /// The file server that calls.
-fn caller(shown: &Option<Proven>) -> Option<ServerUuid> {
-    match shown {
-        Some(Proven { identity: Identity::FileServer(uuid), .. }) => Some(*uuid),
+fn caller(peer: &Option<AuthenticatedPeer>) -> Option<ServerUuid> {
+    match peer {
+        Some(AuthenticatedPeer { identity: MemberIdentity::FileServer(uuid), .. }) => Some(*uuid),
         _ => None,
     }
 }
 
-async fn join(State((directory, _)): State<(Directory, String)>, Json(asked): Json<JoinRequest>) -> Response {
+async fn join(State((directory, _)): State<(FakeDirectory, String)>, Json(request): Json<JoinRequest>) -> Response {
     let clock = SharedClock::system();
-    let known = directory.with_ledger(|ledger| ledger.keys.get(&asked.uuid.0).copied());
-    let has_token =
-        asked.token.is_some_and(|token| token.verify(std::slice::from_ref(&directory.secret), clock.wall_ms()).is_ok());
-    if known != Some(asked.key) && !has_token {
+    let known = directory.with_ledger(|ledger| ledger.keys.get(&request.uuid.0).copied());
+    let has_token = request
+        .token
+        .is_some_and(|token| token.verify(std::slice::from_ref(&directory.secret), clock.wall_ms()).is_ok());
+    if known != Some(request.key) && !has_token {
         let problem = Problem::new(Code::Forbidden, "no key and no token", "1");
         return (StatusCode::FORBIDDEN, Json(problem)).into_response();
     }
-    directory.with_ledger(|ledger| ledger.keys.insert(asked.uuid.0, asked.key));
+    directory.with_ledger(|ledger| ledger.keys.insert(request.uuid.0, request.key));
     let authority = tls::authority(&directory.secret);
-    let certificate = authority.issue(Identity::FileServer(asked.uuid), asked.key, clock.wall_ms());
+    let certificate = authority.issue(MemberIdentity::FileServer(request.uuid), request.key, clock.wall_ms());
     let certificate = BASE64_STANDARD.encode(certificate.expect("a certificate"));
     let authorities = vec![tls::authority(&directory.secret).public()];
-    Json(JoinAnswer { certificate, authorities, capabilities: tls::signer(&directory.secret).public(), now_ms: None })
+    Json(JoinResponse { certificate, authorities, capabilities: tls::signer(&directory.secret).public(), now_ms: None })
         .into_response()
 }
 
 async fn register(
-    State((directory, _)): State<(Directory, String)>,
-    Extension(shown): Shown,
+    State((directory, _)): State<(FakeDirectory, String)>,
+    Extension(peer): PeerExtension,
     Json(request): Json<RegisterRequest>,
 ) -> Response {
-    if caller(&shown) != Some(request.uuid) {
+    if caller(&peer) != Some(request.uuid) {
         return StatusCode::UNAUTHORIZED.into_response();
     }
     if let Some((status, detail)) = directory.with_ledger(|ledger| {
@@ -153,10 +154,12 @@ async fn register(
         let problem = Problem::new(Code::Forbidden, detail, "1");
         return (StatusCode::from_u16(status).expect("a status"), Json(problem)).into_response();
     }
-    let members = Members::new(tls::node_credentials(&directory.secret), |client| client);
-    let client = members.member(Identity::FileServer(request.uuid)).expect("a client");
+    let members = MemberClients::new(tls::node_credentials(&directory.secret), |client| client);
+    let client = members.member(MemberIdentity::FileServer(request.uuid)).expect("a client");
     let Ok(Ok(health)) = async {
-        Ok::<_, reqwest::Error>(client.get(format!("{}/healthz", request.url)).send().await?.json::<Health>().await)
+        Ok::<_, reqwest::Error>(
+            client.get(format!("{}/healthz", request.url)).send().await?.json::<FileServerHealth>().await,
+        )
     }
     .await
     else {
@@ -179,14 +182,14 @@ async fn register(
         });
         entry.url.clone_from(&request.url);
         let entry = entry.clone();
-        let is_lost = ledger.lost_answers > 0;
-        ledger.lost_answers -= u32::from(is_lost);
+        let is_lost = ledger.lost_responses > 0;
+        ledger.lost_responses -= u32::from(is_lost);
         (ledger.cluster_id.expect("set"), entry, ledger.inventory_ms.unwrap_or(1_800_000), is_lost)
     });
     if is_lost {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
-    let answer = RegisterAnswer {
+    let response = RegisterResponse {
         cluster_id,
         server_id: entry.server_id,
         epoch: entry.epoch,
@@ -197,24 +200,24 @@ async fn register(
         servers_revision: 0,
         now_ms: directory.now_ms(),
     };
-    Json(answer).into_response()
+    Json(response).into_response()
 }
 
 async fn heartbeat(
-    State((directory, url)): State<(Directory, String)>,
-    Extension(shown): Shown,
+    State((directory, url)): State<(FakeDirectory, String)>,
+    Extension(peer): PeerExtension,
     Json(request): Json<HeartbeatRequest>,
 ) -> Response {
-    if caller(&shown) != Some(request.uuid) {
+    if caller(&peer) != Some(request.uuid) {
         return StatusCode::UNAUTHORIZED.into_response();
     }
     let (known, epoch, state) = directory.with_ledger(|ledger| {
         let epoch = ledger.servers.get(&request.uuid.0).map(|entry| entry.epoch);
         ledger.heartbeats.entry(url).or_default().push(request.clone());
-        (epoch.is_some() && !ledger.forgotten, epoch.unwrap_or_default(), ledger.state.unwrap_or(ServerState::Up))
+        (epoch.is_some() && !ledger.forgotten, epoch.unwrap_or_default(), ledger.state.unwrap_or(ServerStateName::Up))
     });
     let (urls, servers, now_ms) = (directory.directory(), Some(directory.servers()), directory.now_ms());
-    Json(HeartbeatAnswer {
+    Json(HeartbeatResponse {
         known,
         epoch,
         state,
@@ -228,11 +231,11 @@ async fn heartbeat(
 }
 
 async fn compare(
-    State((directory, _)): State<(Directory, String)>,
-    Extension(shown): Shown,
+    State((directory, _)): State<(FakeDirectory, String)>,
+    Extension(peer): PeerExtension,
     Json(sum): Json<InventorySum>,
 ) -> Response {
-    if caller(&shown).is_none() {
+    if caller(&peer).is_none() {
         return StatusCode::UNAUTHORIZED.into_response();
     }
     let (refused, agrees) = directory.with_ledger(|ledger| {
@@ -242,15 +245,15 @@ async fn compare(
     if refused {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
-    Json(InventoryAgreement { agrees }).into_response()
+    Json(InventorySumResponse { agrees }).into_response()
 }
 
 async fn inventory(
-    State((directory, _)): State<(Directory, String)>,
-    Extension(shown): Shown,
+    State((directory, _)): State<(FakeDirectory, String)>,
+    Extension(peer): PeerExtension,
     Json(report): Json<InventoryReport>,
 ) -> Response {
-    if caller(&shown).is_none() {
+    if caller(&peer).is_none() {
         return StatusCode::UNAUTHORIZED.into_response();
     }
     let refused = directory.with_ledger(|ledger| {
@@ -262,5 +265,5 @@ async fn inventory(
     if refused {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
-    Json(InventoryAnswer::default()).into_response()
+    Json(InventoryResponse::default()).into_response()
 }

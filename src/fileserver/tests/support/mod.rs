@@ -3,7 +3,7 @@
 
 pub(crate) mod directory;
 
-pub(crate) use directory::Directory;
+pub(crate) use directory::FakeDirectory;
 pub(crate) use ringmaster_harness::{tls, trailer};
 pub(crate) use ringmaster_testkit::rerun;
 
@@ -14,15 +14,15 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use ringmaster_client::blobs::http::HttpBlobs;
-use ringmaster_client::blobs::{BlobError, Blobs, Body, PutCopy, ServerAddress, StoredCopy};
-use ringmaster_fileserver::{FileServer, Options, Scrubbing, start};
-use ringmaster_listener::Limits;
-use ringmaster_listener::monitoring::Monitoring;
+use ringmaster_client::blobs::{BlobClient, BlobError, BlobStream, PutCopy, ServerAddress, StoredCopy};
+use ringmaster_fileserver::{FileServer, FileServerOptions, ScrubOptions, start};
+use ringmaster_listener::ListenerLimits;
+use ringmaster_listener::monitoring::MonitoringListener;
 use ringmaster_platform::clock::SharedClock;
-use ringmaster_protocol::capability::{Capability, Method};
+use ringmaster_protocol::capability::{Capability, CapabilityMethod};
 use ringmaster_protocol::inventory::InventoryReport;
 use ringmaster_protocol::secret::ClusterSecret;
-use ringmaster_trust::{Identity, Members};
+use ringmaster_trust::{MemberClients, MemberIdentity};
 use ringmaster_types::{BlobId, ClusterId, CopyId, NodeId, ServerUuid, Sha256};
 use sha2::Digest;
 use tokio::net::TcpListener;
@@ -53,18 +53,18 @@ pub(crate) struct Server {
 
 pub(crate) async fn try_start(data_dir: &Path, directory: Vec<String>) -> anyhow::Result<(FileServer, String)> {
     // No scrubber, so that only the test encounters damage.
-    let scrub = Scrubbing { interval: Duration::ZERO, ..Scrubbing::default() };
+    let scrub = ScrubOptions { interval: Duration::ZERO, ..ScrubOptions::default() };
     try_start_scrubbing(data_dir, directory, scrub).await
 }
 
 pub(crate) async fn try_start_scrubbing(
     data_dir: &Path,
     directory: Vec<String>,
-    scrub: Scrubbing,
+    scrub: ScrubOptions,
 ) -> anyhow::Result<(FileServer, String)> {
-    ringmaster_testkit::rerun::begin();
+    ringmaster_testkit::rerun::inject_from_env();
     let (listener, url) = bind().await;
-    let options = Options {
+    let options = FileServerOptions {
         listener,
         data_dir: data_dir.to_owned(),
         advertise: url.clone(),
@@ -76,15 +76,15 @@ pub(crate) async fn try_start_scrubbing(
         capacity: None,
         pack_below: std::env::var(PACK_BELOW).ok().and_then(|bytes| bytes.parse().ok()).unwrap_or(0),
         scrub,
-        limits: Limits::default(),
-        monitoring: Monitoring::open(bind().await.0),
+        limits: ListenerLimits::default(),
+        monitoring: MonitoringListener::open(bind().await.0),
     };
     Ok((start(options).await?, url))
 }
 
-/// Runs the tests of `module` (its `module_path!()`) again on servers that pack small copies, except those in `but`,
+/// Runs the tests of `module` (its `module_path!()`) again on servers that pack small copies, except those in `except`,
 /// which modify the files of a copy directly. Each of these must be the complete name of one test function.
-pub(crate) fn expect_the_same_of_packs(module: &str, but: &[&str]) {
+pub(crate) fn rerun_with_packs(module: &str, except: &[&str]) {
     // The calling test is among those that run again.
     if std::env::var_os(PACK_BELOW).is_some() {
         return;
@@ -92,7 +92,7 @@ pub(crate) fn expect_the_same_of_packs(module: &str, but: &[&str]) {
     let prefix = format!("{}::", module.split_once("::").expect("a module of this test program").1);
     let mut tests = rerun::test_names();
     tests.retain(|test| test.starts_with(&prefix));
-    for name in but {
+    for name in except {
         let count = tests.len();
         tests.retain(|test| test.rsplit("::").next() != Some(*name));
         assert_eq!(count - tests.len(), 1, "{module} must have exactly one test named {name}");
@@ -111,7 +111,7 @@ impl Server {
         Self::admitted(data_dir, server, url).await
     }
 
-    pub(crate) async fn start_scrubbing(data_dir: &Path, directory: Vec<String>, scrub: Scrubbing) -> Self {
+    pub(crate) async fn start_scrubbing(data_dir: &Path, directory: Vec<String>, scrub: ScrubOptions) -> Self {
         let (server, url) = try_start_scrubbing(data_dir, directory, scrub).await.expect("starts");
         Self::admitted(data_dir, server, url).await
     }
@@ -141,20 +141,20 @@ impl Server {
 
 /// The UUID of the server that owns `data_dir`.
 pub(crate) fn uuid(data_dir: &Path) -> ServerUuid {
-    let kept = std::fs::read(data_dir.join("server.json")).expect("it has an identity");
-    let kept: serde_json::Value = serde_json::from_slice(&kept).expect("JSON");
-    ServerUuid::parse(kept["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
+    let identity = std::fs::read(data_dir.join("server.json")).expect("it has an identity");
+    let identity: serde_json::Value = serde_json::from_slice(&identity).expect("JSON");
+    ServerUuid::parse(identity["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
 }
 
 /// A client that authenticates as `identity` and accepts only the server `to`.
-pub(crate) fn as_member(identity: Identity, to: &ServerAddress) -> reqwest::Client {
-    let members = Members::new(ringmaster_harness::tls::credentials(&secret(), identity), |client| client);
-    members.member(Identity::FileServer(to.uuid)).expect("a client")
+pub(crate) fn as_member(identity: MemberIdentity, to: &ServerAddress) -> reqwest::Client {
+    let members = MemberClients::new(ringmaster_harness::tls::credentials(&secret(), identity), |client| client);
+    members.member(MemberIdentity::FileServer(to.uuid)).expect("a client")
 }
 
 /// A client that authenticates as a directory node.
 pub(crate) fn as_node(to: &ServerAddress) -> reqwest::Client {
-    as_member(Identity::Directory(NodeId(1)), to)
+    as_member(MemberIdentity::Directory(NodeId(1)), to)
 }
 
 pub(crate) fn data_file(data_dir: &Path, blob_id: BlobId) -> PathBuf {
@@ -190,8 +190,8 @@ impl Drop for TempDir {
 }
 
 /// A directory and one server.
-pub(crate) struct Single {
-    pub(crate) directory: Directory,
+pub(crate) struct SingleServerCluster {
+    pub(crate) directory: FakeDirectory,
     pub(crate) node: String,
     pub(crate) server: Server,
     pub(crate) blobs: HttpBlobs,
@@ -199,12 +199,12 @@ pub(crate) struct Single {
     pub(crate) dir: TempDir,
 }
 
-impl Single {
+impl SingleServerCluster {
     pub(crate) async fn start() -> Self {
-        Self::of(Directory::new()).await
+        Self::of(FakeDirectory::new()).await
     }
 
-    pub(crate) async fn of(directory: Directory) -> Self {
+    pub(crate) async fn of(directory: FakeDirectory) -> Self {
         let node = directory.node().await;
         let dir = TempDir::new().expect("a temporary directory");
         let server = Server::start(dir.path(), vec![node.clone()]).await;
@@ -234,7 +234,7 @@ pub(crate) fn sha256(bytes: &[u8]) -> Sha256 {
     Sha256(sha2::Sha256::digest(bytes).into())
 }
 
-pub(crate) fn body(bytes: &[u8]) -> Body {
+pub(crate) fn body(bytes: &[u8]) -> BlobStream {
     let pieces: Vec<_> = bytes.chunks(64 * 1024).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();
     stream::iter(pieces).boxed()
 }
@@ -253,7 +253,7 @@ pub(crate) async fn put(
 }
 
 /// The received bytes, and the error that ended the body, if any.
-pub(crate) async fn drain(mut body: Body) -> (Vec<u8>, Option<BlobError>) {
+pub(crate) async fn drain(mut body: BlobStream) -> (Vec<u8>, Option<BlobError>) {
     let mut bytes = Vec::new();
     while let Some(piece) = body.next().await {
         match piece {
@@ -274,15 +274,15 @@ pub(crate) async fn get(
     error.map_or(Ok(bytes), Err)
 }
 
-pub(crate) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + DEADLINE;
-    while !holds() {
+    while !condition() {
         assert!(Instant::now() < deadline, "not in time: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-pub(crate) fn capability(at: &ServerAddress, method: Method, blob_id: Option<BlobId>) -> String {
+pub(crate) fn capability(at: &ServerAddress, method: CapabilityMethod, blob_id: Option<BlobId>) -> String {
     let capability = Capability {
         method,
         cluster_id: CLUSTER,
@@ -295,15 +295,15 @@ pub(crate) fn capability(at: &ServerAddress, method: Method, blob_id: Option<Blo
 }
 
 /// The reports that cover only this blob, which are damage reports.
-pub(crate) fn damage_reports(directory: &Directory, blob_id: BlobId) -> Vec<InventoryReport> {
+pub(crate) fn damage_reports(directory: &FakeDirectory, blob_id: BlobId) -> Vec<InventoryReport> {
     let is_it =
         |report: &&InventoryReport| report.through == Some(blob_id) && report.after == InventoryReport::before(blob_id);
     directory.with_ledger(|ledger| ledger.reports.iter().filter(is_it).cloned().collect())
 }
 
 /// Fetches `path` from a server's monitoring listener.
-pub(crate) async fn told(at: SocketAddr, path: &str) -> String {
-    let asked = async {
+pub(crate) async fn get_monitoring(at: SocketAddr, path: &str) -> String {
+    let request = async {
         ringmaster_trust::http()
             .build()?
             .get(format!("http://{at}{path}"))
@@ -313,12 +313,12 @@ pub(crate) async fn told(at: SocketAddr, path: &str) -> String {
             .text()
             .await
     };
-    tokio::time::timeout(DEADLINE, asked).await.expect("in time").expect("an answer")
+    tokio::time::timeout(DEADLINE, request).await.expect("in time").expect("an answer")
 }
 
 /// The value of one of a server's Prometheus metrics.
 pub(crate) async fn metric(at: SocketAddr, name: &str) -> u64 {
-    let text = told(at, "/metrics").await;
+    let text = get_monitoring(at, "/metrics").await;
     let line = text.lines().find_map(|line| line.strip_prefix(&format!("ringmaster_fileserver_{name} ")));
     line.unwrap_or_else(|| panic!("no {name} in {text}")).parse().expect("a number")
 }

@@ -19,7 +19,7 @@ mod share;
 mod sweeps;
 
 use super::command::{Operation, Policy, Stamped};
-use super::overlay::Overlay;
+use super::overlay::StoreOverlay;
 use super::rows::Done;
 use super::stop::{Stop, reject, settle};
 use super::tables::{self, Ending};
@@ -52,7 +52,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<Answer, Fault
     let policy = tables::policy(store)?;
     let operation_ttl_ms = policy.operation_ttl_ms;
     let base: &dyn ReadStore = store;
-    let mut overlay = Overlay::new(base);
+    let mut overlay = StoreOverlay::new(base);
     let change = Change { store: &mut overlay, now, wall: stamped.wall, policy };
     let answer = settle(run(change, &stamped.proposal.command))?;
     if answer.is_ok() {

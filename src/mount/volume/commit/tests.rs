@@ -8,19 +8,19 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use parking_lot::Mutex;
-use ringmaster_client::Directory;
-use ringmaster_protocol::fs::{BASE_HEADER, Handle, MAX_PATCH_RANGES};
+use ringmaster_client::DirectoryClient;
+use ringmaster_protocol::fs::{BASE_HEADER, HandleResponse, MAX_PATCH_RANGES};
 use ringmaster_protocol::problem::{Code, Problem};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use super::*;
-use crate::cache::Cache;
-use crate::dirty::Change;
-use crate::inodes::{Place, ROOT};
-use crate::open_file::{Held, OpenFile};
-use crate::remote::Remote;
+use crate::cache::MountCache;
+use crate::dirty::FileDataChange;
+use crate::inodes::{DentryKey, ROOT};
+use crate::open_file::{OpenInode, OwnerLocks};
+use crate::remote::RetryingClient;
 
 struct RecordedRequest {
     uri: Uri,
@@ -29,7 +29,7 @@ struct RecordedRequest {
 }
 
 struct ScriptedServer {
-    inode: Inode,
+    inode: InodeInfo,
     /// The errors of the next requests to `/patch`. Later ones succeed.
     errors: VecDeque<Code>,
     requests: Vec<RecordedRequest>,
@@ -47,7 +47,7 @@ impl ScriptedServer {
                 }
             },
             "/fs/inode" => return Json(&self.inode).into_response(),
-            "/fs/draft/open" | "/fs/draft/patch" => return Json(Handle { id: 9, size: 0 }).into_response(),
+            "/fs/draft/open" | "/fs/draft/patch" => return Json(HandleResponse { id: 9, size: 0 }).into_response(),
             "/fs/draft/close" => return StatusCode::NO_CONTENT.into_response(),
             _ => Code::NotFound,
         };
@@ -60,15 +60,15 @@ impl ScriptedServer {
 /// A volume with one open file at version 5.
 struct CommitFixture {
     volume: Volume,
-    state: State,
+    state: OpenInodeState,
     server: Arc<Mutex<ScriptedServer>>,
     folder: TempDir,
 }
 
 impl CommitFixture {
     async fn start(errors: &[Code]) -> Self {
-        let inode = Inode { file_id: 7, version: 5, origin: 1, ..Inode::default() };
-        let base = Attributes::new(&inode, Instant::now());
+        let inode = InodeInfo { file_id: 7, version: 5, origin: 1, ..InodeInfo::default() };
+        let base = InodeAttributes::new(&inode, Instant::now());
         let server =
             Arc::new(Mutex::new(ScriptedServer { inode, errors: errors.to_vec().into(), requests: Vec::new() }));
         let shared = server.clone();
@@ -79,22 +79,27 @@ impl CommitFixture {
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         tokio::spawn(axum::serve(listener, Router::new().fallback(handler)).into_future());
 
-        let directory = Directory::new(vec![url.parse().expect("a URL")], Some("token".to_owned())).expect("a client");
+        let directory =
+            DirectoryClient::new(vec![url.parse().expect("a URL")], Some("token".to_owned())).expect("a client");
         let folder = TempDir::new().expect("a temporary folder");
-        let cache = Cache::open(folder.path(), 1 << 30).expect("a cache");
-        let root = Attributes { file_id: 2, ..base };
-        let volume = Volume::new(Remote::new(directory, Duration::from_secs(60)), cache, &root);
-        let ino = volume.inodes().reference(Place::new(ROOT, "file"), base);
-        Self { volume, state: OpenFile::new(ino, base, base.version).state.into_inner(), server, folder }
+        let cache = MountCache::open(folder.path(), 1 << 30).expect("a cache");
+        let root = InodeAttributes { file_id: 2, ..base };
+        let volume = Volume::new(RetryingClient::new(directory, Duration::from_secs(60)), cache, &root);
+        let ino = volume.inodes().reference(DentryKey::new(ROOT, "file"), base);
+        Self { volume, state: OpenInode::new(ino, base, base.version).state.into_inner(), server, folder }
     }
 
-    fn change(&mut self, change: Change<'_>) {
-        self.state.dirty.get_or_insert_with(|| Dirty::new(self.volume.cache.clone())).apply(change).expect("spooled");
+    fn change(&mut self, change: FileDataChange<'_>) {
+        self.state
+            .dirty
+            .get_or_insert_with(|| DirtyData::new(self.volume.cache.clone()))
+            .apply(change)
+            .expect("spooled");
     }
 
     /// Writes one range more than a patch can have.
     fn write_scattered(&mut self) {
-        (0..=MAX_PATCH_RANGES as u64).for_each(|index| self.change(Change::Write(2 * index, b"x")));
+        (0..=MAX_PATCH_RANGES as u64).for_each(|index| self.change(FileDataChange::Write(2 * index, b"x")));
     }
 
     async fn commit(&mut self) -> Result<()> {
@@ -126,7 +131,7 @@ impl CommitFixture {
 async fn an_unknown_outcome_is_retried_with_the_same_idempotency_key() {
     let mut file = CommitFixture::start(&[Code::OutcomeUnknown]).await;
     for data in [b"one", b"two"] {
-        file.change(Change::Append(data));
+        file.change(FileDataChange::Append(data));
         assert_eq!(file.commit().await, Ok(()));
     }
     assert_eq!(file.patches(|patch| patch.body.clone()), ["one", "one", "two"]);
@@ -139,7 +144,7 @@ async fn an_unknown_outcome_is_retried_with_the_same_idempotency_key() {
 async fn a_refused_commit_saves_its_data_and_is_not_sent_again() {
     for (code, errno) in [(Code::QuotaExceeded, Errno::EDQUOT), (Code::NotFound, Errno::ESTALE)] {
         let mut file = CommitFixture::start(&[code]).await;
-        file.change(Change::Write(0, b"data"));
+        file.change(FileDataChange::Write(0, b"data"));
         assert_eq!(file.commit().await, Err(errno));
         assert_eq!((file.state.failures, file.state.last_failure), (1, errno));
         assert_eq!(file.unsaved(), [b"data"]);
@@ -170,7 +175,7 @@ async fn repeated_conflicts_fall_back_to_patches_that_build_on_each_other() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rewrite_fails_instead_of_leaving_a_truncated_file() {
     let mut file = CommitFixture::start(&[Code::VersionConflict; REWRITE_ATTEMPTS]).await;
-    file.change(Change::Truncate(0));
+    file.change(FileDataChange::Truncate(0));
     file.write_scattered();
     assert_eq!(file.commit().await, Err(Errno::EIO));
     assert_eq!(file.patches(|patch| patch.body.len()), [0; REWRITE_ATTEMPTS]);
@@ -180,8 +185,8 @@ async fn a_rewrite_fails_instead_of_leaving_a_truncated_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_sent_after_the_locks_are_lost() {
     let mut file = CommitFixture::start(&[]).await;
-    file.state.holders.insert((1, false), Held { lease: 3, ..Held::default() });
-    file.change(Change::Write(0, b"data"));
+    file.state.holders.insert((1, false), OwnerLocks { lease: 3, ..OwnerLocks::default() });
+    file.change(FileDataChange::Write(0, b"data"));
     assert_eq!(file.commit().await, Err(Errno::ESTALE));
     assert_eq!(file.count("/patch"), 0);
     assert_eq!(file.unsaved(), [b"data"]);

@@ -1,4 +1,5 @@
-//! The interface of a simulated file system. Its methods return the errors of the system calls that they are named after.
+//! The interface of a simulated file system. Its methods return the errors of the system calls that they are named
+//! after.
 
 use std::ffi::OsString;
 use std::fs::TryLockError;
@@ -9,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::metadata::Metadata;
-use crate::host::{self, Host};
+use crate::host::{self, SimulatedHost};
 use ringmaster_types::simulation;
 
 /// The simulated process whose disk the caller must use.
@@ -17,7 +18,7 @@ use ringmaster_types::simulation;
 /// # Errors
 /// In the simulator but outside any process, as in a late destructor, which must not reach the real disk.
 #[inline]
-pub(super) fn simulated() -> io::Result<Option<Arc<dyn Host>>> {
+pub(super) fn simulated() -> io::Result<Option<Arc<dyn SimulatedHost>>> {
     match host::current() {
         None if simulation::hooks().is_some() => Err(io::Error::other("there is no disk outside a simulated process")),
         host => Ok(host),
@@ -25,9 +26,9 @@ pub(super) fn simulated() -> io::Result<Option<Arc<dyn Host>>> {
 }
 
 /// A file system as one simulated process sees it. It has no symbolic links and no permissions.
-pub trait Disk: Send + Sync {
+pub trait HostDisk: Send + Sync {
     /// Opens a file, or a directory in order to sync it.
-    fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn OpenFile>>;
+    fn open(&self, path: &Path, access: FileOpenFlags) -> io::Result<Box<dyn HostFile>>;
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata>;
 
@@ -46,14 +47,14 @@ pub trait Disk: Send + Sync {
 
     fn hard_link(&self, original: &Path, link: &Path) -> io::Result<()>;
 
-    fn space(&self, dir: &Path) -> io::Result<Space>;
+    fn space(&self, dir: &Path) -> io::Result<FileSystemSpace>;
 
     /// As [`read_cached_at`](super::read_cached_at).
     fn read_cached_at(&self, path: &Path, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 }
 
 /// An open file or directory of a [`HostDisk`]. Dropping it releases its lock.
-pub trait OpenFile: Send + Sync {
+pub trait HostFile: Send + Sync {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
@@ -74,15 +75,16 @@ pub trait OpenFile: Send + Sync {
     /// Drops the clean pages of the file from the cache.
     fn forget_cached(&self);
 
-    /// Makes the data and length of a file, or the entries of a directory, durable. `site` is the code that asks for it.
+    /// Makes the data and length of a file, or the entries of a directory, durable. `site` is the code that asks for
+    /// it.
     fn sync(&self, site: &'static Location<'static>) -> io::Result<()>;
 
-    fn try_lock(&self, lock: Lock) -> Result<(), TryLockError>;
+    fn try_lock(&self, lock: FileLockKind) -> Result<(), TryLockError>;
 }
 
 /// The flags of [`OpenOptions`](super::OpenOptions).
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Access {
+pub struct FileOpenFlags {
     pub read: bool,
     pub write: bool,
     pub create: bool,
@@ -92,14 +94,14 @@ pub struct Access {
 
 /// The kind of an advisory lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lock {
+pub enum FileLockKind {
     Shared,
     Exclusive,
 }
 
 /// The size and state of a file system.
 #[derive(Clone, Copy, Debug)]
-pub struct Space {
+pub struct FileSystemSpace {
     /// The size in bytes.
     pub total: u64,
     /// The bytes that an unprivileged user can still write.

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::RwLock;
 
-use super::disk::{Access, Lock, OpenFile, simulated};
+use super::disk::{FileLockKind, FileOpenFlags, HostFile, simulated};
 use super::linux;
 use super::metadata::Metadata;
 
@@ -21,7 +21,7 @@ pub const DIRECT_ALIGNMENT: usize = 4096;
 /// As [`std::fs::OpenOptions`].
 #[derive(Clone, Debug, Default)]
 pub struct OpenOptions {
-    access: Access,
+    access: FileOpenFlags,
     mode: Option<u32>,
 }
 
@@ -64,9 +64,9 @@ impl OpenOptions {
     pub fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
         if let Some(host) = simulated()? {
             let file = host.disk().open(path.as_ref(), self.access)?;
-            return Ok(File(Handle::Simulated(Simulated { file, position: AtomicU64::new(0) })));
+            return Ok(File(FileBackend::Simulated(SimulatedFileHandle { file, position: AtomicU64::new(0) })));
         }
-        let Access { read, write, create, create_new, truncate } = self.access;
+        let FileOpenFlags { read, write, create, create_new, truncate } = self.access;
         let mut options = std::fs::OpenOptions::new();
         options.read(read).write(write).create(create).create_new(create_new).truncate(truncate);
         if let Some(mode) = self.mode {
@@ -78,19 +78,19 @@ impl OpenOptions {
 
 /// As [`std::fs::File`] with [`std::os::unix::fs::FileExt`].
 #[derive(Debug)]
-pub struct File(Handle);
+pub struct File(FileBackend);
 
 #[derive(Debug)]
-enum Handle {
-    /// `O_DIRECT` is a flag of the descriptor, and makes unaligned transfers fail. A direct transfer therefore holds the lock
-    /// exclusively while the flag is set. All other calls share it.
+enum FileBackend {
+    /// `O_DIRECT` is a flag of the descriptor, and makes unaligned transfers fail. A direct transfer therefore holds
+    /// the lock exclusively while the flag is set. All other calls share it.
     Real(RwLock<std::fs::File>),
-    Simulated(Simulated),
+    Simulated(SimulatedFileHandle),
 }
 
 impl From<std::fs::File> for File {
     fn from(file: std::fs::File) -> Self {
-        Self(Handle::Real(RwLock::new(file)))
+        Self(FileBackend::Real(RwLock::new(file)))
     }
 }
 
@@ -109,23 +109,23 @@ impl File {
 
     pub fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {
-            Handle::Real(file) => file.read().metadata().map(Metadata::from),
-            Handle::Simulated(open) => open.file.metadata(),
+            FileBackend::Real(file) => file.read().metadata().map(Metadata::from),
+            FileBackend::Simulated(open) => open.file.metadata(),
         }
     }
 
     pub fn set_len(&self, length: u64) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.read().set_len(length),
-            Handle::Simulated(open) => open.file.set_len(length),
+            FileBackend::Real(file) => file.read().set_len(length),
+            FileBackend::Simulated(open) => open.file.set_len(length),
         }
     }
 
     /// As `fchown`.
     pub fn set_owner(&self, user: u32, group: u32) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => std::os::unix::fs::fchown(&*file.read(), Some(user), Some(group)),
-            Handle::Simulated(_) => Ok(()),
+            FileBackend::Real(file) => std::os::unix::fs::fchown(&*file.read(), Some(user), Some(group)),
+            FileBackend::Simulated(_) => Ok(()),
         }
     }
 
@@ -133,44 +133,48 @@ impl File {
     #[track_caller]
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.read().sync_all(),
-            Handle::Simulated(open) => open.file.sync(Location::caller()),
+            FileBackend::Real(file) => file.read().sync_all(),
+            FileBackend::Simulated(open) => open.file.sync(Location::caller()),
         }
     }
 
     #[track_caller]
     pub fn sync_data(&self) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.read().sync_data(),
-            Handle::Simulated(open) => open.file.sync(Location::caller()),
+            FileBackend::Real(file) => file.read().sync_data(),
+            FileBackend::Simulated(open) => open.file.sync(Location::caller()),
         }
     }
 
     pub fn try_lock(&self) -> Result<(), TryLockError> {
         match &self.0 {
-            Handle::Real(file) => file.read().try_lock(),
-            Handle::Simulated(open) => open.file.try_lock(Lock::Exclusive),
+            FileBackend::Real(file) => file.read().try_lock(),
+            FileBackend::Simulated(open) => open.file.try_lock(FileLockKind::Exclusive),
         }
     }
 
     pub fn try_lock_shared(&self) -> Result<(), TryLockError> {
         match &self.0 {
-            Handle::Real(file) => file.read().try_lock_shared(),
-            Handle::Simulated(open) => open.file.try_lock(Lock::Shared),
+            FileBackend::Real(file) => file.read().try_lock_shared(),
+            FileBackend::Simulated(open) => open.file.try_lock(FileLockKind::Shared),
         }
     }
 
     pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.read().read_exact_at(buffer, offset),
-            Handle::Simulated(open) => Cursor { file: &*open.file, position: &offset.into() }.read_exact(buffer),
+            FileBackend::Real(file) => file.read().read_exact_at(buffer, offset),
+            FileBackend::Simulated(open) => {
+                SimulatedFileCursor { file: &*open.file, position: &offset.into() }.read_exact(buffer)
+            }
         }
     }
 
     pub fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => file.read().write_all_at(bytes, offset),
-            Handle::Simulated(open) => Cursor { file: &*open.file, position: &offset.into() }.write_all(bytes),
+            FileBackend::Real(file) => file.read().write_all_at(bytes, offset),
+            FileBackend::Simulated(open) => {
+                SimulatedFileCursor { file: &*open.file, position: &offset.into() }.write_all(bytes)
+            }
         }
     }
 
@@ -180,16 +184,16 @@ impl File {
     /// Those of the system calls, including `EINVAL`, `EOPNOTSUPP` and `ENOSYS` where direct I/O is not supported.
     pub fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         match &self.0 {
-            Handle::Real(file) => linux::directly(&mut file.write(), |file| file.read_at(buffer, offset)),
-            Handle::Simulated(open) => open.file.read_direct_at(buffer, offset),
+            FileBackend::Real(file) => linux::directly(&mut file.write(), |file| file.read_at(buffer, offset)),
+            FileBackend::Simulated(open) => open.file.read_direct_at(buffer, offset),
         }
     }
 
     /// As [`Self::read_direct_at`], for a write. It still needs a sync.
     pub fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
         match &self.0 {
-            Handle::Real(file) => linux::directly(&mut file.write(), |file| file.write_at(bytes, offset)),
-            Handle::Simulated(open) => open.file.write_direct_at(bytes, offset),
+            FileBackend::Real(file) => linux::directly(&mut file.write(), |file| file.write_at(bytes, offset)),
+            FileBackend::Simulated(open) => open.file.write_direct_at(bytes, offset),
         }
     }
 
@@ -199,17 +203,17 @@ impl File {
     /// Those of the system call, including `EOPNOTSUPP`, `ENOSYS` and `EINVAL` where it is not supported.
     pub fn preallocate(&self, part: Range<u64>) -> io::Result<()> {
         match &self.0 {
-            Handle::Real(file) => linux::preallocate(&file.read(), part),
-            Handle::Simulated(open) => open.file.preallocate(part),
+            FileBackend::Real(file) => linux::preallocate(&file.read(), part),
+            FileBackend::Simulated(open) => open.file.preallocate(part),
         }
     }
 
-    /// Advises the kernel to drop the clean pages of a part from its cache, and to start writing the dirty ones. Zero `bytes`
-    /// means up to the end of the file.
+    /// Advises the kernel to drop the clean pages of a part from its cache, and to start writing the dirty ones. Zero
+    /// `bytes` means up to the end of the file.
     pub fn forget_cached(&self, start: u64, bytes: u64) {
         match &self.0 {
-            Handle::Real(file) => linux::forget_cached(&file.read(), start, bytes),
-            Handle::Simulated(open) => open.file.forget_cached(),
+            FileBackend::Real(file) => linux::forget_cached(&file.read(), start, bytes),
+            FileBackend::Simulated(open) => open.file.forget_cached(),
         }
     }
 }
@@ -218,14 +222,15 @@ macro_rules! forward {
     ($method:ident($($argument:ident: $type:ty)?) -> $result:ty) => {
         fn $method(&mut self $(, $argument: $type)?) -> io::Result<$result> {
             match &self.0 {
-                Handle::Real(file) => (&mut &*file.read()).$method($($argument)?),
-                Handle::Simulated(open) => Cursor { file: &*open.file, position: &open.position }.$method($($argument)?),
+                FileBackend::Real(file) => (&mut &*file.read()).$method($($argument)?),
+                FileBackend::Simulated(open) => SimulatedFileCursor { file: &*open.file, position: &open.position }.$method($($argument)?),
             }
         }
     };
 }
 
-/// Implements the I/O traits. Methods that std specialises for files are forwarded, so that the system calls stay the same.
+/// Implements the I/O traits. Methods that std specialises for files are forwarded, so that the system calls stay the
+/// same.
 macro_rules! streams {
     ($file:ty) => {
         impl Read for $file {
@@ -249,24 +254,24 @@ macro_rules! streams {
 streams!(File);
 streams!(&File);
 
-struct Simulated {
-    file: Box<dyn OpenFile>,
+struct SimulatedFileHandle {
+    file: Box<dyn HostFile>,
     position: AtomicU64,
 }
 
-impl fmt::Debug for Simulated {
+impl fmt::Debug for SimulatedFileHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Simulated").field("position", &self.position).finish_non_exhaustive()
     }
 }
 
 /// Sequential access to a simulated file.
-struct Cursor<'a> {
-    file: &'a dyn OpenFile,
+struct SimulatedFileCursor<'a> {
+    file: &'a dyn HostFile,
     position: &'a AtomicU64,
 }
 
-impl Cursor<'_> {
+impl SimulatedFileCursor<'_> {
     fn advance(&self, transfer: impl FnOnce(u64) -> io::Result<usize>) -> io::Result<usize> {
         let bytes = transfer(self.position.load(Relaxed))?;
         self.position.fetch_add(bytes as u64, Relaxed);
@@ -274,13 +279,13 @@ impl Cursor<'_> {
     }
 }
 
-impl Read for Cursor<'_> {
+impl Read for SimulatedFileCursor<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.advance(|position| self.file.read_at(buffer, position))
     }
 }
 
-impl Write for Cursor<'_> {
+impl Write for SimulatedFileCursor<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.advance(|position| self.file.write_at(bytes, position))
     }
@@ -290,7 +295,7 @@ impl Write for Cursor<'_> {
     }
 }
 
-impl Seek for Cursor<'_> {
+impl Seek for SimulatedFileCursor<'_> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         let (base, distance) = match to {
             SeekFrom::Start(position) => (position, 0),

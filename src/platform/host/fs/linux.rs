@@ -1,4 +1,5 @@
-//! The system calls that only Linux has. Only file servers use them; a client that is built for another system gets errors.
+//! The system calls that only Linux has. Only file servers use them; a client that is built for another system gets
+//! errors.
 
 pub(super) use calls::{directly, forget_cached, preallocate, read_cached_at};
 

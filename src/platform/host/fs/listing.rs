@@ -11,17 +11,17 @@ use super::metadata::Metadata;
 pub fn read_dir(dir: impl AsRef<Path>) -> io::Result<ReadDir> {
     let dir = dir.as_ref();
     Ok(ReadDir(match simulated()? {
-        Some(host) => Listing::Simulated(dir.to_owned(), host.disk().list(dir)?.into_iter()),
-        None => Listing::Real(std::fs::read_dir(dir)?),
+        Some(host) => ReadDirBackend::Simulated(dir.to_owned(), host.disk().list(dir)?.into_iter()),
+        None => ReadDirBackend::Real(std::fs::read_dir(dir)?),
     }))
 }
 
 /// As [`std::fs::ReadDir`].
 #[derive(Debug)]
-pub struct ReadDir(Listing);
+pub struct ReadDir(ReadDirBackend);
 
 #[derive(Debug)]
-enum Listing {
+enum ReadDirBackend {
     Real(std::fs::ReadDir),
     Simulated(PathBuf, std::vec::IntoIter<(OsString, Metadata)>),
 }
@@ -31,10 +31,10 @@ impl Iterator for ReadDir {
 
     fn next(&mut self) -> Option<Self::Item> {
         let entry = match &mut self.0 {
-            Listing::Real(entries) => entries.next()?.map(Entry::Real),
-            Listing::Simulated(dir, entries) => {
+            ReadDirBackend::Real(entries) => entries.next()?.map(DirEntryBackend::Real),
+            ReadDirBackend::Simulated(dir, entries) => {
                 let (name, metadata) = entries.next()?;
-                Ok(Entry::Simulated(Box::new((dir.join(name), metadata))))
+                Ok(DirEntryBackend::Simulated(Box::new((dir.join(name), metadata))))
             }
         };
         Some(entry.map(DirEntry))
@@ -43,10 +43,10 @@ impl Iterator for ReadDir {
 
 /// As [`std::fs::DirEntry`].
 #[derive(Debug)]
-pub struct DirEntry(Entry);
+pub struct DirEntry(DirEntryBackend);
 
 #[derive(Debug)]
-enum Entry {
+enum DirEntryBackend {
     Real(std::fs::DirEntry),
     Simulated(Box<(PathBuf, Metadata)>),
 }
@@ -54,38 +54,38 @@ enum Entry {
 impl DirEntry {
     pub fn path(&self) -> PathBuf {
         match &self.0 {
-            Entry::Real(entry) => entry.path(),
-            Entry::Simulated(entry) => entry.0.clone(),
+            DirEntryBackend::Real(entry) => entry.path(),
+            DirEntryBackend::Simulated(entry) => entry.0.clone(),
         }
     }
 
     pub fn file_name(&self) -> OsString {
         match &self.0 {
-            Entry::Real(entry) => entry.file_name(),
-            Entry::Simulated(entry) => entry.0.file_name().unwrap_or_default().to_owned(),
+            DirEntryBackend::Real(entry) => entry.file_name(),
+            DirEntryBackend::Simulated(entry) => entry.0.file_name().unwrap_or_default().to_owned(),
         }
     }
 
     pub fn ino(&self) -> u64 {
         match &self.0 {
-            Entry::Real(entry) => entry.ino(),
-            Entry::Simulated(entry) => entry.1.ino(),
+            DirEntryBackend::Real(entry) => entry.ino(),
+            DirEntryBackend::Simulated(entry) => entry.1.ino(),
         }
     }
 
     /// Does not follow a symbolic link.
     pub fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {
-            Entry::Real(entry) => entry.metadata().map(Metadata::from),
-            Entry::Simulated(entry) => Ok(entry.1),
+            DirEntryBackend::Real(entry) => entry.metadata().map(Metadata::from),
+            DirEntryBackend::Simulated(entry) => Ok(entry.1),
         }
     }
 
     /// Does not follow a symbolic link, and needs no system call on most file systems.
     pub fn is_dir(&self) -> io::Result<bool> {
         match &self.0 {
-            Entry::Real(entry) => entry.file_type().map(|kind| kind.is_dir()),
-            Entry::Simulated(entry) => Ok(entry.1.is_dir()),
+            DirEntryBackend::Real(entry) => entry.file_type().map(|kind| kind.is_dir()),
+            DirEntryBackend::Simulated(entry) => Ok(entry.1.is_dir()),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
-use crate::local::Kind;
+use crate::local::LocalFileKind;
 
 /// The unit of [`Metadata::blocks`], as in `stat`.
 const BLOCK_BYTES: u64 = 512;
@@ -11,7 +11,7 @@ const BLOCK_BYTES: u64 = 512;
 /// As [`std::fs::Metadata`] with [`std::os::unix::fs::MetadataExt`].
 #[derive(Clone, Copy, Debug)]
 pub struct Metadata {
-    kind: Kind,
+    kind: LocalFileKind,
     len: u64,
     blocks: u64,
     ino: u64,
@@ -25,7 +25,7 @@ pub struct Metadata {
 impl From<std::fs::Metadata> for Metadata {
     fn from(found: std::fs::Metadata) -> Self {
         Self {
-            kind: Kind::of(found.file_type()),
+            kind: LocalFileKind::of(found.file_type()),
             len: found.len(),
             blocks: found.blocks(),
             ino: found.ino(),
@@ -38,22 +38,22 @@ impl From<std::fs::Metadata> for Metadata {
 
 impl Metadata {
     /// The attributes of a file on a simulated disk. `modified` is the time since 1970.
-    pub fn simulated(kind: Kind, ino: u64, len: u64, allocated_bytes: u64, modified: Duration) -> Self {
+    pub fn simulated(kind: LocalFileKind, ino: u64, len: u64, allocated_bytes: u64, modified: Duration) -> Self {
         let modified = (modified.as_secs().cast_signed(), i64::from(modified.subsec_nanos()));
         let blocks = allocated_bytes.div_ceil(BLOCK_BYTES);
         Self { kind, len, blocks, ino, dev: 1, owner: None, modified }
     }
 
     pub fn is_file(&self) -> bool {
-        self.kind == Kind::File
+        self.kind == LocalFileKind::File
     }
 
     pub fn is_dir(&self) -> bool {
-        self.kind == Kind::Directory
+        self.kind == LocalFileKind::Directory
     }
 
     pub fn is_symlink(&self) -> bool {
-        self.kind == Kind::Link
+        self.kind == LocalFileKind::Link
     }
 
     #[expect(clippy::len_without_is_empty, reason = "as in std")]

@@ -17,12 +17,12 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use self::disk::simulated;
-pub use self::disk::{Access, Disk, Lock, OpenFile, Space};
+pub use self::disk::{FileLockKind, FileOpenFlags, FileSystemSpace, HostDisk, HostFile};
 pub use self::file::{DIRECT_ALIGNMENT, File, OpenOptions};
 pub use self::listing::{DirEntry, ReadDir, read_dir};
 pub use self::metadata::Metadata;
 pub use self::secure::{
-    close_folder, create_private, make_folders, open_file, open_private, private, read_secret, sync_folder,
+    create_private, make_folder_private, make_folders, open_file, open_private, private, read_secret, sync_folder,
 };
 pub use crate::local::folder_of;
 pub use std::fs::TryLockError;
@@ -147,12 +147,12 @@ pub fn is_file(path: impl AsRef<Path>) -> bool {
 }
 
 /// Measures the file system that holds `dir`.
-pub fn space(dir: impl AsRef<Path>) -> io::Result<Space> {
+pub fn space(dir: impl AsRef<Path>) -> io::Result<FileSystemSpace> {
     if let Some(host) = simulated()? {
         return host.disk().space(dir.as_ref());
     }
     let stat = statvfs(dir.as_ref())?;
-    Ok(Space {
+    Ok(FileSystemSpace {
         total: stat.f_blocks.saturating_mul(stat.f_frsize),
         free: stat.f_bavail.saturating_mul(stat.f_frsize),
         total_inodes: stat.f_files,
@@ -164,8 +164,8 @@ pub fn space(dir: impl AsRef<Path>) -> io::Result<Space> {
 /// Opens a file and reads from it without waiting for the disk. Returns the number of bytes read, which may be short.
 ///
 /// # Errors
-/// `EAGAIN` if the name or the data is not in the kernel's cache; `EOPNOTSUPP`, `ENOSYS`, `EINVAL` or `EPERM` if the kernel,
-/// the file system or a sandbox refuses `openat2` or `RWF_NOWAIT`.
+/// `EAGAIN` if the name or the data is not in the kernel's cache; `EOPNOTSUPP`, `ENOSYS`, `EINVAL` or `EPERM` if the
+/// kernel, the file system or a sandbox refuses `openat2` or `RWF_NOWAIT`.
 pub fn read_cached_at(path: &Path, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
     if let Some(host) = simulated()? {
         return host.disk().read_cached_at(path, buffer, offset);

@@ -53,8 +53,8 @@ pub fn make_folders(path: &Path, mode: u32) -> io::Result<()> {
 }
 
 /// As [`local::make_folder_private`].
-pub fn close_folder(path: &Path) -> io::Result<()> {
-    if simulated()?.is_some() { super::metadata(path).map(drop) } else { local::close_folder(path) }
+pub fn make_folder_private(path: &Path) -> io::Result<()> {
+    if simulated()?.is_some() { super::metadata(path).map(drop) } else { local::make_folder_private(path) }
 }
 
 /// As [`local::sync_folder`].

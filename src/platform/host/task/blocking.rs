@@ -1,4 +1,5 @@
-//! Blocking work. Its closure and result are boxed, because tokio compiles its task machinery once for each type of task.
+//! Blocking work. Its closure and result are boxed, because tokio compiles its task machinery once for each type of
+//! task.
 
 use std::marker::PhantomData;
 use std::pin::Pin;

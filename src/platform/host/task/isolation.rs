@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tracing::Span;
 use tracing::span::EnteredSpan;
 
-use crate::host::{self, Host};
+use crate::host::{self, SimulatedHost};
 
 /// Enough for the TLS and checksums of a fast disk; a process may have dozens of disks.
 const MAX_WORKERS: usize = 4;
@@ -27,11 +27,11 @@ thread_local! {
     static SPAN: RefCell<Option<EnteredSpan>> = const { RefCell::new(None) };
 }
 
-/// Runs the future from `make`, and all tasks and blocking work that it starts, apart from the rest of the process. `disk` is
-/// the path of the data directory.
+/// Runs the future from `make`, and all tasks and blocking work that it starts, apart from the rest of the process.
+/// `disk` is the path of the data directory.
 ///
-/// It returns only when all of that work has ended, so the data directory can be opened again. Dropping it cancels the work
-/// without waiting.
+/// It returns only when all of that work has ended, so the data directory can be opened again. Dropping it cancels the
+/// work without waiting.
 ///
 /// # Errors
 /// When threads cannot be started, or the future panics.
@@ -41,7 +41,7 @@ where
     F::Output: Send + 'static,
 {
     if let Some(host) = host::current() {
-        let part = Simulated(host.isolate(disk));
+        let part = IsolatedHostGuard(host.isolate(disk));
         let task = super::spawn_in(Arc::clone(&part.0), Box::pin(async move { make().await }));
         return task.await.map_err(io::Error::other);
     }
@@ -78,9 +78,9 @@ fn runtime(span: Span) -> io::Result<Runtime> {
 }
 
 /// Ends the tasks of a simulated disk, as dropping a runtime does.
-struct Simulated(Arc<dyn Host>);
+struct IsolatedHostGuard(Arc<dyn SimulatedHost>);
 
-impl Drop for Simulated {
+impl Drop for IsolatedHostGuard {
     fn drop(&mut self) {
         self.0.exit();
     }
@@ -95,7 +95,7 @@ mod tests {
     use crate::task;
 
     #[tokio::test]
-    async fn a_disk_whose_threads_all_hang_blocks_no_other_and_ends_after_them() {
+    async fn hung_disk_blocks_no_other_and_waits_for_its_threads() {
         let (hang, has_ended) = (Arc::new(tokio::sync::RwLock::new(())), Arc::new(AtomicBool::new(false)));
         let hanging = Arc::clone(&hang).write_owned().await;
         let ((started, has_started), ended) = (mpsc::channel(), Arc::clone(&has_ended));

@@ -9,52 +9,52 @@ use anyhow::{Context as _, ensure};
 use fastrand::Rng;
 
 use super::take::FOLDER;
-use crate::cluster::{Cluster, happens_within};
-use crate::disk::Disk;
+use crate::cluster::{SimCluster, happens_within};
+use crate::disk::SimDisk;
 use crate::machine::START_MS;
-use crate::scenario::{Scenario, Storage, WEEK, one_of};
-use ringmaster_backup::{Folder, Index, each_node, unused_contents};
-use ringmaster_client::{Directory as Client, Limits, Source, restored_row};
-use ringmaster_domain::restored::{self, Piece};
+use crate::scenario::{Scenario, ScenarioStorage, WEEK, one_of};
+use ringmaster_backup::{BackupFolder, BackupIndex, each_node, unused_contents};
+use ringmaster_client::{ClientTimeouts, DirectoryClient as Client, UploadSource, restored_row};
+use ringmaster_domain::restored::{self, BackupRow};
 use ringmaster_domain::{ContentId, Sha256, Table, TokenId, query};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs;
 use ringmaster_protocol::join::JoinToken;
-use ringmaster_protocol::restore::{Done, Row, Rows};
+use ringmaster_protocol::restore::{EncodedRow, RestoreDoneRequest, RestoreRowsRequest};
 use ringmaster_protocol::safe_mode::SafeModeChange;
-use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
+use ringmaster_trust::{CertificateAuthority, MemberCredentials, MemberIdentity};
 
 /// Everything that a restore sends.
-struct Backup {
+struct RestorePayload {
     digest: Sha256,
     taken_at: u64,
     /// Each content with its row and its bytes.
     contents: Vec<(ContentId, Vec<u8>, Vec<u8>)>,
-    rows: Vec<Row>,
-    done: Done,
+    rows: Vec<EncodedRow>,
+    done: RestoreDoneRequest,
 }
 
 /// Restores the newest backup on `disk`, and logs the administrator in.
-pub(super) async fn restore(old: &Scenario, disk: &Disk, random: &mut Rng) -> anyhow::Result<Arc<Cluster>> {
+pub(super) async fn restore(old: &Scenario, disk: &SimDisk, random: &mut Rng) -> anyhow::Result<Arc<SimCluster>> {
     let backup = disk.inspect(read)?;
     // A new `serve` has one copy, whatever the backup's policy says.
     let copies = one_of(random, [1, 1, 2, old.storage.copies]);
     let scenario = Scenario {
         nodes: one_of(random, [1, 1, 3]),
         zones: one_of(random, [1, 1, 2]),
-        storage: Storage { copies, min_copies: 1, ..old.storage },
+        storage: ScenarioStorage { copies, min_copies: 1, ..old.storage },
         has_faults: false,
         ..old.clone()
     };
-    let cluster = Cluster::form(scenario, random.fork());
+    let cluster = SimCluster::form(scenario, random.fork());
     let ca = CertificateAuthority::new(&cluster.secret)?;
     add_machines(&cluster, random.usize(1..=2), random).await?;
 
     let urls = cluster.nodes().iter().map(|node| node.member().peer.as_str().parse().expect("a URL")).collect();
-    let rows_at_once = random.usize(3..=50);
+    let batch_rows = random.usize(3..=50);
     let sending = async move {
-        let credentials = Credentials::issued(&ca, Identity::Operator, &SharedClock::system())?;
-        send(&Client::of_member(urls, credentials, Limits::default())?, backup, rows_at_once).await
+        let credentials = MemberCredentials::issued(&ca, MemberIdentity::Operator, &SharedClock::system())?;
+        send(&Client::of_member(urls, credentials, ClientTimeouts::default())?, backup, batch_rows).await
     };
     cluster.admin.run(sending).await.context("the command has panicked")??;
     cluster.log_in().await.context("cannot log in with the restored password")?;
@@ -62,7 +62,7 @@ pub(super) async fn restore(old: &Scenario, disk: &Disk, random: &mut Rng) -> an
 }
 
 /// Adds the machines that the restored policy needs, and leaves the safe mode that restored lifecycle rules cause.
-pub(super) async fn complete(cluster: &Cluster, random: &mut Rng) -> anyhow::Result<()> {
+pub(super) async fn complete(cluster: &SimCluster, random: &mut Rng) -> anyhow::Result<()> {
     let copies = cluster.as_admin(|client| async move {
         let seen = client.safe_mode().await?;
         if seen.on {
@@ -74,7 +74,7 @@ pub(super) async fn complete(cluster: &Cluster, random: &mut Rng) -> anyhow::Res
     add_machines(cluster, copies.await?.saturating_sub(machines.len()), random).await
 }
 
-async fn add_machines(cluster: &Cluster, count: usize, random: &mut Rng) -> anyhow::Result<()> {
+async fn add_machines(cluster: &SimCluster, count: usize, random: &mut Rng) -> anyhow::Result<()> {
     let ca = CertificateAuthority::new(&cluster.secret)?;
     let ends_ms = START_MS + WEEK.as_millis() as u64;
     for _ in 0..count {
@@ -86,24 +86,24 @@ async fn add_machines(cluster: &Cluster, count: usize, random: &mut Rng) -> anyh
     Ok(())
 }
 
-async fn send(client: &Client, backup: Backup, rows_at_once: usize) -> anyhow::Result<()> {
-    let Backup { digest, taken_at, contents, rows, done } = backup;
+async fn send(client: &Client, backup: RestorePayload, batch_rows: usize) -> anyhow::Result<()> {
+    let RestorePayload { digest, taken_at, contents, rows, done } = backup;
     for (content_id, row, bytes) in contents {
         client
-            .restore_content(&digest, content_id, &row, Source::bytes(bytes))
+            .restore_content(&digest, content_id, &row, UploadSource::bytes(bytes))
             .await
             .context("cannot send a content")?;
     }
-    for rows in rows.chunks(rows_at_once) {
-        let rows = Rows { backup: digest.to_string(), rows: rows.to_vec(), taken_at };
+    for rows in rows.chunks(batch_rows) {
+        let rows = RestoreRowsRequest { backup: digest.to_string(), rows: rows.to_vec(), taken_at };
         client.restore_rows(&rows).await.context("cannot send rows")?;
     }
     client.restore_done(&done).await.context("cannot finish the restore")
 }
 
-fn read() -> anyhow::Result<Backup> {
-    let folder = Folder::open(Path::new(FOLDER))?;
-    let index = Index::open(&folder.latest()?)?;
+fn read() -> anyhow::Result<RestorePayload> {
+    let folder = BackupFolder::open(Path::new(FOLDER))?;
+    let index = BackupIndex::open(&folder.latest()?)?;
     let unused = unused_contents(&index, |_, _| false)?;
     let mut contents = Vec::new();
     index.each(Table::Contents, |key, value| {
@@ -113,7 +113,7 @@ fn read() -> anyhow::Result<Backup> {
         }
         Ok(())
     })?;
-    let mut done = Done {
+    let mut done = RestoreDoneRequest {
         backup: index.sha256.to_string(),
         contents: contents.len() as u64,
         entries: 0,
@@ -135,21 +135,21 @@ fn read() -> anyhow::Result<Backup> {
     // Access keys are left out, as they are without `--old-secret-file`.
     for table in restored::TABLES.into_iter().filter(|table| *table != Table::AccessKeys) {
         index.each(table, |key, value| {
-            match restored::piece(table, key, value)? {
-                Piece::Content(..) | Piece::Left => return Ok(()),
-                Piece::Entry(_) => done.entries += 1,
-                Piece::User(_) => done.users += 1,
-                Piece::Group(..) => done.groups += 1,
-                Piece::Grant(..) => done.grants += 1,
-                Piece::Version(..) => done.versions += 1,
-                Piece::Trash(..) => done.trash += 1,
-                Piece::Retention(..) => done.retentions += 1,
-                Piece::Property(..) => done.properties += 1,
+            match restored::decode_row(table, key, value)? {
+                BackupRow::Content(..) | BackupRow::Left => return Ok(()),
+                BackupRow::Entry(_) => done.entries += 1,
+                BackupRow::User(_) => done.users += 1,
+                BackupRow::Group(..) => done.groups += 1,
+                BackupRow::Grant(..) => done.grants += 1,
+                BackupRow::Version(..) => done.versions += 1,
+                BackupRow::Trash(..) => done.trash += 1,
+                BackupRow::Retention(..) => done.retentions += 1,
+                BackupRow::Property(..) => done.properties += 1,
                 piece => done.retentions += u64::from(piece.is_of_buckets()),
             }
             rows.push(restored_row(table.name(), key, value));
             Ok(())
         })?;
     }
-    Ok(Backup { digest: index.sha256, taken_at: query::cluster_time(&index)?.0, contents, rows, done })
+    Ok(RestorePayload { digest: index.sha256, taken_at: query::cluster_time(&index)?.0, contents, rows, done })
 }

@@ -3,29 +3,30 @@
 use std::path::Path;
 
 use super::take::FOLDER;
-use crate::disk::Disk;
-use ringmaster_backup::{Folder, Index};
-use ringmaster_domain::restored::{self, Piece};
+use crate::disk::SimDisk;
+use ringmaster_backup::{BackupFolder, BackupIndex};
+use ringmaster_domain::restored::{self, BackupRow};
 use ringmaster_domain::rows::FileVersion;
 use ringmaster_domain::{ClusterTime, FileId, Table};
 
-/// One line for each row of a bucket, each delete marker and each version with attributes, in the newest backup on `disk`.
-pub(super) fn read(disk: &Disk) -> anyhow::Result<Vec<String>> {
+/// One line for each row of a bucket, each delete marker and each version with attributes, in the newest backup on
+/// `disk`.
+pub(super) fn read(disk: &SimDisk) -> anyhow::Result<Vec<String>> {
     disk.inspect(|| {
-        let index = Index::open(&Folder::open(Path::new(FOLDER))?.latest()?)?;
+        let index = BackupIndex::open(&BackupFolder::open(Path::new(FOLDER))?.latest()?)?;
         let mut lines = Vec::new();
         for table in
             [Table::Meta, Table::Buckets, Table::BucketDocuments, Table::BucketNames, Table::Entries, Table::Versions]
         {
             index.each(table, |key, value| {
-                lines.extend(match restored::piece(table, key, value)? {
-                    Piece::Bucket(id, mut row) => {
+                lines.extend(match restored::decode_row(table, key, value)? {
+                    BackupRow::Bucket(id, mut row) => {
                         // A revision is a cluster time, which starts again in the new cluster.
                         row.revision = 0;
                         Some(format!("bucket {id}: {row:?}"))
                     }
-                    Piece::Entry(entry) => entry.file().and_then(|file| describe(entry.file_id, &file.current)),
-                    Piece::Version(id, old) => describe(id, &old.file),
+                    BackupRow::Entry(entry) => entry.file().and_then(|file| describe(entry.file_id, &file.current)),
+                    BackupRow::Version(id, old) => describe(id, &old.file),
                     piece => piece.is_of_buckets().then(|| format!("{piece:?}")),
                 });
                 Ok(())

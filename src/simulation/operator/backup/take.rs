@@ -9,17 +9,17 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use url::Url;
 
 use crate::world::millis;
-use ringmaster_backup::{Fetched, Folder, Index};
-use ringmaster_client::{ClientError, Directory as Client};
+use ringmaster_backup::{BackupBlobStatus, BackupFolder, BackupIndex};
+use ringmaster_client::{ClientError, DirectoryClient as Client};
 use ringmaster_domain::BlobId;
 use ringmaster_domain::rows::Extent;
-use ringmaster_protocol::admin::Hold;
+use ringmaster_protocol::admin::HoldRequest;
 use ringmaster_protocol::problem::Code;
 
 pub(super) const FOLDER: &str = "/simulated/backup";
 
 #[derive(Clone, Copy)]
-pub(super) struct Options {
+pub(super) struct SimBackupOptions {
     hold_id: u128,
     hold: Duration,
     parallel: usize,
@@ -29,7 +29,7 @@ pub(super) struct Options {
     delay: Duration,
 }
 
-impl Options {
+impl SimBackupOptions {
     pub(super) fn choose(random: &mut Rng) -> Self {
         Self {
             hold_id: random.u128(..),
@@ -42,20 +42,20 @@ impl Options {
 }
 
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum SimBackupError {
     /// The cluster has forgotten a blob of the index, although the hold has not lapsed.
     Vanished(BlobId),
     LoggedOut,
     Other(anyhow::Error),
 }
 
-impl From<anyhow::Error> for Failure {
+impl From<anyhow::Error> for SimBackupError {
     fn from(error: anyhow::Error) -> Self {
         Self::Other(error)
     }
 }
 
-impl From<ClientError> for Failure {
+impl From<ClientError> for SimBackupError {
     fn from(error: ClientError) -> Self {
         match error.problem() {
             Some(problem) if problem.status == 401 => Self::LoggedOut,
@@ -65,13 +65,17 @@ impl From<ClientError> for Failure {
 }
 
 /// Returns the log index of the backup.
-pub(super) async fn take(urls: Vec<Url>, token: Option<String>, options: Options) -> Result<u64, Failure> {
+pub(super) async fn take(
+    urls: Vec<Url>,
+    token: Option<String>,
+    options: SimBackupOptions,
+) -> Result<u64, SimBackupError> {
     let client = Client::new(urls, token)?;
-    let folder = Folder::create(Path::new(FOLDER))?;
+    let folder = BackupFolder::create(Path::new(FOLDER))?;
     let hold_id = format!("{:032x}", options.hold_id);
-    let hold = Hold { hold_id, ttl_ms: options.hold.as_millis() as u64, renew: false };
+    let hold = HoldRequest { hold_id, ttl_ms: options.hold.as_millis() as u64, renew: false };
     client.hold(&hold).await?;
-    let renewal = Hold { renew: true, ..hold };
+    let renewal = HoldRequest { renew: true, ..hold };
     let renewing = async {
         loop {
             tokio::time::sleep(options.hold / 3).await;
@@ -85,7 +89,7 @@ pub(super) async fn take(urls: Vec<Url>, token: Option<String>, options: Options
         outcome = fetch_all(&client, &folder, options) => outcome,
         lapsed = renewing => Err(lapsed.into()),
     };
-    if matches!(outcome, Err(Failure::Vanished(_))) {
+    if matches!(outcome, Err(SimBackupError::Vanished(_))) {
         client.hold(&renewal).await?;
     }
     _ = tokio::time::timeout(options.hold, client.release(&renewal.hold_id)).await;
@@ -96,10 +100,10 @@ pub(super) async fn take(urls: Vec<Url>, token: Option<String>, options: Options
     Ok(applied_index)
 }
 
-async fn fetch_all(client: &Client, folder: &Folder, options: Options) -> Result<u64, Failure> {
+async fn fetch_all(client: &Client, folder: &BackupFolder, options: SimBackupOptions) -> Result<u64, SimBackupError> {
     let temporary = folder.temporary_index();
     client.backup_index(&temporary).await?;
-    let index = Index::open(&temporary)?;
+    let index = BackupIndex::open(&temporary)?;
     folder.claim(&index.head)?;
     folder.check_order(index.head.applied_index)?;
     let mut fetches = Vec::new();
@@ -113,16 +117,16 @@ async fn fetch_all(client: &Client, folder: &Folder, options: Options) -> Result
     Ok(index.head.applied_index)
 }
 
-async fn fetch(client: &Client, folder: &Folder, extent: Extent) -> Result<(), Failure> {
+async fn fetch(client: &Client, folder: &BackupFolder, extent: Extent) -> Result<(), SimBackupError> {
     let Extent { blob_id, size, sha256, .. } = extent;
-    if folder.look(blob_id, size)? == Fetched::Already {
+    if folder.look(blob_id, size)? == BackupBlobStatus::Already {
         return Ok(());
     }
     let temporary = folder.temporary_blob(blob_id);
     match client.backup_blob(blob_id, size, &temporary, true).await {
         Ok(received) if received == (size, sha256) => Ok(folder.land_blob(&temporary, blob_id)?),
         Ok(_) => Err(anyhow!("blob {blob_id} has the wrong checksum").into()),
-        Err(error) if error.code() == Some(Code::NotFound) => Err(Failure::Vanished(blob_id)),
+        Err(error) if error.code() == Some(Code::NotFound) => Err(SimBackupError::Vanished(blob_id)),
         Err(error) => Err(error.into()),
     }
 }

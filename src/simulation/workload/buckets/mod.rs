@@ -21,20 +21,20 @@ use fastrand::Rng;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use self::access::Access;
-use self::lifecycle::Lifecycle;
-use self::versions::Versions;
-use super::actor::Actor;
+use self::access::AccessWorkload;
+use self::lifecycle::LifecycleWorkload;
+use self::versions::VersionsWorkload;
+use super::actor::ClientActor;
 use crate::world::millis;
 
 #[derive(Clone, Copy)]
-pub(super) enum Kind {
+pub(super) enum BucketWorkloadKind {
     Lifecycle,
     Versions,
     Access,
 }
 
-impl Kind {
+impl BucketWorkloadKind {
     pub(super) fn choose(random: &mut Rng) -> Option<Self> {
         match random.u8(..8) {
             0 | 1 => Some(Self::Lifecycle),
@@ -45,25 +45,25 @@ impl Kind {
     }
 }
 
-pub(super) enum Buckets {
-    Lifecycle(Lifecycle),
-    Versions(Versions),
-    Access(Access),
+pub(super) enum BucketWorkload {
+    Lifecycle(LifecycleWorkload),
+    Versions(VersionsWorkload),
+    Access(AccessWorkload),
 }
 
-impl Buckets {
+impl BucketWorkload {
     /// The actor is the owner of the buckets. All other users must have signed up.
-    pub(super) async fn create(kind: Kind, mut actor: Actor) -> Option<Self> {
+    pub(super) async fn create(kind: BucketWorkloadKind, mut actor: ClientActor) -> Option<Self> {
         match kind {
-            Kind::Lifecycle => Lifecycle::create(&mut actor).await.map(Self::Lifecycle),
-            Kind::Versions => Versions::create(&mut actor).await.map(Self::Versions),
-            Kind::Access => Access::create(&mut actor).await.map(Self::Access),
+            BucketWorkloadKind::Lifecycle => LifecycleWorkload::create(&mut actor).await.map(Self::Lifecycle),
+            BucketWorkloadKind::Versions => VersionsWorkload::create(&mut actor).await.map(Self::Versions),
+            BucketWorkloadKind::Access => AccessWorkload::create(&mut actor).await.map(Self::Access),
         }
     }
 
     /// Works until `stop`.
-    pub(super) async fn work(mut self, mut actor: Actor, stop: CancellationToken) -> Self {
-        let longest_pause_ms = actor.stage.cluster.scenario.duration.as_millis() as u64 / 12;
+    pub(super) async fn work(mut self, mut actor: ClientActor, stop: CancellationToken) -> Self {
+        let longest_pause_ms = actor.context.cluster.scenario.duration.as_millis() as u64 / 12;
         while stop.run_until_cancelled(sleep(millis(&mut actor.random, 0..=longest_pause_ms))).await.is_some() {
             match &mut self {
                 Self::Lifecycle(workload) => workload.step(&mut actor).await,
@@ -75,7 +75,7 @@ impl Buckets {
     }
 
     /// Runs after the faults.
-    pub(super) async fn audit(self, mut actor: Actor) {
+    pub(super) async fn audit(self, mut actor: ClientActor) {
         match self {
             Self::Lifecycle(workload) => workload.audit(&mut actor).await,
             Self::Versions(workload) => workload.audit(&mut actor).await,

@@ -1,13 +1,14 @@
 //! The values that a setting can have, as a client that sends one request at a time knows them.
 
-/// A change with an unknown outcome can take effect at any later time, also after newer changes, so it is never forgotten.
+/// A change with an unknown outcome can take effect at any later time, also after newer changes, so it is never
+/// forgotten.
 #[derive(Debug, Default)]
-pub(super) struct Register<T> {
+pub(super) struct UncertainRegister<T> {
     acknowledged: T,
     unknown: Vec<T>,
 }
 
-impl<T> Register<T> {
+impl<T> UncertainRegister<T> {
     pub(super) const fn new(acknowledged: T) -> Self {
         Self { acknowledged, unknown: Vec::new() }
     }

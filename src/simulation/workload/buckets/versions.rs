@@ -1,68 +1,68 @@
 //! S3's calls on single versions and delete markers, in a bucket with object lock and a lifecycle rule.
 //!
-//! The model knows the acknowledged versions. A response must agree with some value that each setting may have, and a version
-//! may vanish only if a delete or the rule could have met it unlocked.
+//! The model knows the acknowledged versions. A response must agree with some value that each setting may have, and a
+//! version may vanish only if a delete or the rule could have met it unlocked.
 
 use http::Method;
 use serde_json::json;
 
-use super::register::Register;
+use super::register::UncertainRegister;
 use super::requests::{close_signup, prepare, setting, with_content};
-use super::s3::{Key, Reply, send};
+use super::s3::{ImportedKeyId, S3Reply, send};
 use crate::scenario::one_of;
-use crate::workload::actor::Actor;
-use crate::workload::audit::BOUND;
-use crate::workload::exchange::Response;
-use crate::workload::request::Request;
+use crate::workload::actor::ClientActor;
+use crate::workload::audit::LIVENESS_BOUND;
+use crate::workload::exchange::WorkloadResponse;
+use crate::workload::request::WorkloadRequest;
 use crate::world;
 use ringmaster_history::operation::Content;
 
 const BUCKET: &str = "/vault";
 const PATHS: [&str; 2] = ["/vault/a", "/vault/folder/b"];
-const MANAGER: Key = Key("manager");
+const MANAGER: ImportedKeyId = ImportedKeyId("manager");
 /// A key without the manage right.
-const WRITER: Key = Key("writer");
-const GOVERNANCE: Mode = Some("GOVERNANCE");
-const COMPLIANCE: Mode = Some("COMPLIANCE");
+const WRITER: ImportedKeyId = ImportedKeyId("writer");
+const GOVERNANCE: ObjectLockModeName = Some("GOVERNANCE");
+const COMPLIANCE: ObjectLockModeName = Some("COMPLIANCE");
 /// Later than any clock of a run.
 const RETAIN_UNTIL: &str = "2040-01-01T00:00:00Z";
 /// A version has the tags `1` to `n`. The lifecycle rule removes non-current versions that have this one.
 const EXPIRING_TAG: usize = 2;
 const VERSION_ID: &str = "x-amz-version-id";
 
-type Mode = Option<&'static str>;
+type ObjectLockModeName = Option<&'static str>;
 
-pub(in crate::workload) struct Versions {
+pub(in crate::workload) struct VersionsWorkload {
     /// Oldest first.
-    known: Vec<Version>,
+    known: Vec<KnownVersion>,
     /// The paths that may get a version or a delete marker which the model does not know.
     uncertain: Vec<&'static str>,
 }
 
 #[derive(Debug, Default)]
-struct Version {
+struct KnownVersion {
     path: &'static str,
     id: String,
     /// `None` for a delete marker.
     content: Option<Content>,
-    mode: Register<Mode>,
-    is_held: Register<bool>,
-    tags: Register<usize>,
-    is_public: Register<bool>,
+    mode: UncertainRegister<ObjectLockModeName>,
+    is_held: UncertainRegister<bool>,
+    tags: UncertainRegister<usize>,
+    is_public: UncertainRegister<bool>,
     /// For each delete with an unknown outcome, whether it bypasses governance. It may still arrive.
     pending_deletes: Vec<bool>,
     may_be_gone: bool,
     is_deleted: bool,
 }
 
-impl Versions {
-    pub(super) async fn create(actor: &mut Actor) -> Option<Self> {
+impl VersionsWorkload {
+    pub(super) async fn create(actor: &mut ClientActor) -> Option<Self> {
         close_signup(actor).await?;
         MANAGER.import(actor, true).await?;
         WRITER.import(actor, false).await?;
-        let create = Request::new(Method::PUT, BUCKET.into()).header("x-amz-bucket-object-lock-enabled", true);
+        let create = WorkloadRequest::new(Method::PUT, BUCKET.into()).header("x-amz-bucket-object-lock-enabled", true);
         let mut failures = 0;
-        while !matches!(send(actor, Some(MANAGER), &create).await, Reply::Done(_)) {
+        while !matches!(send(actor, Some(MANAGER), &create).await, S3Reply::Done(_)) {
             actor.back_off(failures).await.then_some(())?;
             failures += 1;
         }
@@ -72,7 +72,7 @@ impl Versions {
         Some(Self { known: Vec::new(), uncertain: Vec::new() })
     }
 
-    pub(super) async fn step(&mut self, actor: &mut Actor) {
+    pub(super) async fn step(&mut self, actor: &mut ClientActor) {
         let (path, choice) = (one_of(&mut actor.random, [PATHS[0], PATHS[0], PATHS[1]]), actor.random.u8(..16));
         let remaining = self.known.iter_mut().filter(|version| !version.is_deleted);
         let version = actor.random.choice(remaining.collect::<Vec<_>>());
@@ -83,20 +83,25 @@ impl Versions {
             (10, Some(version)) => _ = version.read(actor, None).await,
             (11, _) => self.read_current(actor, path).await,
             (12, _) => {
-                self.add(actor, Request::new(Method::DELETE, path.into()), Version { path, ..Version::default() }).await
+                self.add(
+                    actor,
+                    WorkloadRequest::new(Method::DELETE, path.into()),
+                    KnownVersion { path, ..KnownVersion::default() },
+                )
+                .await
             }
             _ => self.put(actor, path).await,
         }
-        self.known.iter_mut().for_each(Version::allow_for_deletes);
+        self.known.iter_mut().for_each(KnownVersion::allow_for_deletes);
     }
 
     /// Reads every version, also the deleted ones, and the current one of each key.
-    pub(super) async fn audit(self, actor: &mut Actor) {
+    pub(super) async fn audit(self, actor: &mut ClientActor) {
         if actor.may_have_forgotten() {
             return;
         }
         for version in &self.known {
-            actor.deadline = world::now() + BOUND;
+            actor.deadline = world::now() + LIVENESS_BOUND;
             let mut failures = 0;
             while !version.read(actor, Some(WRITER)).await && !actor.may_be_unreadable() {
                 if !actor.back_off(failures).await {
@@ -110,10 +115,10 @@ impl Versions {
         }
     }
 
-    async fn put(&mut self, actor: &mut Actor, path: &'static str) {
+    async fn put(&mut self, actor: &mut ClientActor, path: &'static str) {
         let (mode, is_held) =
             (one_of(&mut actor.random, [None, None, GOVERNANCE, COMPLIANCE]), actor.random.u8(..4) == 0);
-        let (mut request, content) = with_content(actor, Request::new(Method::PUT, path.into()));
+        let (mut request, content) = with_content(actor, WorkloadRequest::new(Method::PUT, path.into()));
         if let Some(mode) = mode {
             request = request
                 .header("x-amz-object-lock-mode", mode)
@@ -122,87 +127,89 @@ impl Versions {
         if is_held {
             request = request.header("x-amz-object-lock-legal-hold", "ON");
         }
-        let (content, mode, is_held) = (Some(content), Register::new(mode), Register::new(is_held));
-        self.add(actor, request, Version { path, content, mode, is_held, ..Version::default() }).await;
+        let (content, mode, is_held) = (Some(content), UncertainRegister::new(mode), UncertainRegister::new(is_held));
+        self.add(actor, request, KnownVersion { path, content, mode, is_held, ..KnownVersion::default() }).await;
     }
 
     /// Sends a request that adds a version or a delete marker.
-    async fn add(&mut self, actor: &mut Actor, request: Request, version: Version) {
+    async fn add(&mut self, actor: &mut ClientActor, request: WorkloadRequest, version: KnownVersion) {
         let reply = send(actor, Some(WRITER), &request).await;
         actor.ledger().count("S3 add version", reply.name());
         match &reply {
-            Reply::Done(response) => {
+            S3Reply::Done(response) => {
                 let id = response.header(VERSION_ID).unwrap_or_default();
                 let is_new = !id.is_empty() && self.known.iter().all(|known| known.id != id);
                 expect(actor, is_new, "version ids are unique", &request, &reply, &id);
-                self.known.push(Version { id: id.to_owned(), ..version });
+                self.known.push(KnownVersion { id: id.to_owned(), ..version });
             }
-            Reply::Unsent => {}
-            Reply::Unknown => self.uncertain.push(version.path),
+            S3Reply::Unsent => {}
+            S3Reply::Unknown => self.uncertain.push(version.path),
             _ => expect(actor, false, "S3 responses fit the versions", &request, &reply, &version),
         }
     }
 
-    async fn read_current(&self, actor: &mut Actor, path: &'static str) {
-        let request = Request::new(Method::GET, path.into());
+    async fn read_current(&self, actor: &mut ClientActor, path: &'static str) {
+        let request = WorkloadRequest::new(Method::GET, path.into());
         let reply = send(actor, Some(WRITER), &request).await;
         let latest = self.known.iter().rfind(|version| version.path == path && !version.is_deleted);
         if self.uncertain.contains(&path) || latest.is_some_and(|latest| latest.may_be_gone) {
             return;
         }
-        let is_latest = |response: &Response| response.header(VERSION_ID) == latest.map(|latest| latest.id.as_str());
+        let is_latest =
+            |response: &WorkloadResponse| response.header(VERSION_ID) == latest.map(|latest| latest.id.as_str());
         let fits = match &reply {
-            Reply::Done(response) => is_latest(response) && latest.is_some_and(|it| it.has_bytes(actor, response)),
-            Reply::Missing(response) => is_latest(response) && latest.is_none_or(|latest| latest.content.is_none()),
-            Reply::Denied | Reply::Marker => false,
-            Reply::Unsent | Reply::Unknown => true,
+            S3Reply::Done(response) => is_latest(response) && latest.is_some_and(|it| it.has_bytes(actor, response)),
+            S3Reply::Missing(response) => is_latest(response) && latest.is_none_or(|latest| latest.content.is_none()),
+            S3Reply::Denied | S3Reply::Marker => false,
+            S3Reply::Unsent | S3Reply::Unknown => true,
         };
         expect(actor, fits, "the latest version is current", &request, &reply, &latest);
     }
 }
 
-impl Version {
-    fn request(&self, method: Method, sub_resource: &str) -> Request {
-        Request::new(method, format!("{}?{sub_resource}versionId={}", self.path, self.id))
+impl KnownVersion {
+    fn request(&self, method: Method, sub_resource: &str) -> WorkloadRequest {
+        WorkloadRequest::new(method, format!("{}?{sub_resource}versionId={}", self.path, self.id))
     }
 
     fn may_be_unlocked(&self, bypass: bool) -> bool {
         self.is_held.may(|is_held| !is_held) && self.mode.may(|mode| is_released(*mode, bypass))
     }
 
-    /// Follows every change of the model, because a late delete or the rule can act at any moment at which the lock is off.
+    /// Follows every change of the model, because a late delete or the rule can act at any moment at which the lock is
+    /// off.
     fn allow_for_deletes(&mut self) {
         let may_expire = self.tags.may(|tags| *tags >= EXPIRING_TAG) && self.may_be_unlocked(false);
         self.may_be_gone |= may_expire || self.pending_deletes.iter().any(|bypass| self.may_be_unlocked(*bypass));
     }
 
-    async fn delete(&mut self, actor: &mut Actor) {
+    async fn delete(&mut self, actor: &mut ClientActor) {
         let (key, bypass) = (one_of(&mut actor.random, [MANAGER, MANAGER, MANAGER, WRITER]), actor.random.bool());
         let request = bypassing(self.request(Method::DELETE, ""), bypass);
         let reply = send(actor, Some(key), &request).await;
         actor.ledger().count("S3 delete version", reply.name());
         match reply {
             // Deleting a version that does not exist succeeds.
-            Reply::Done(_) => {
+            S3Reply::Done(_) => {
                 let is_allowed = self.may_be_gone || (key == MANAGER && self.may_be_unlocked(bypass));
                 expect(actor, is_allowed, "locked versions are kept", &request, &reply, self);
                 (self.is_deleted, self.may_be_gone) = (true, true);
             }
-            Reply::Unknown if key == MANAGER => self.pending_deletes.push(bypass),
-            Reply::Unknown | Reply::Unsent => {}
-            Reply::Denied | Reply::Missing(_) | Reply::Marker => {
+            S3Reply::Unknown if key == MANAGER => self.pending_deletes.push(bypass),
+            S3Reply::Unknown | S3Reply::Unsent => {}
+            S3Reply::Denied | S3Reply::Missing(_) | S3Reply::Marker => {
                 let is_unlocked =
                     self.is_held.must(|is_held| !is_held) && self.mode.must(|it| is_released(*it, bypass));
-                let fits = matches!(reply, Reply::Denied) && (key == WRITER || !is_unlocked);
+                let fits = matches!(reply, S3Reply::Denied) && (key == WRITER || !is_unlocked);
                 expect(actor, fits, "S3 responses fit the versions", &request, &reply, self);
             }
         }
     }
 
     /// Changes the retain-until date, the legal hold, the tags or the ACL.
-    async fn change(&mut self, actor: &mut Actor) {
+    async fn change(&mut self, actor: &mut ClientActor) {
         let (key, on) = (one_of(&mut actor.random, [MANAGER, MANAGER, WRITER]), actor.random.bool());
-        let put = |name: &str, body: String| Request { body: body.into(), ..self.request(Method::PUT, name) };
+        let put = |name: &str, body: String| WorkloadRequest { body: body.into(), ..self.request(Method::PUT, name) };
         let (request, reply, (may_pass, must_pass)) = match actor.random.u8(..4) {
             0 => {
                 let mode = one_of(&mut actor.random, [None, None, GOVERNANCE, COMPLIANCE]);
@@ -210,7 +217,8 @@ impl Version {
                     mode.map(|mode| format!("<Mode>{mode}</Mode><RetainUntilDate>{RETAIN_UNTIL}</RetainUntilDate>"));
                 let request =
                     bypassing(put("retention&", format!("<Retention>{}</Retention>", date.unwrap_or_default())), on);
-                let allows = |present: &Mode| *present == mode || is_released(*present, on && key == MANAGER);
+                let allows =
+                    |present: &ObjectLockModeName| *present == mode || is_released(*present, on && key == MANAGER);
                 let verdict = (self.mode.may(allows), self.mode.must(allows));
                 let reply = write(actor, key, &request, &mut self.mode, mode).await;
                 (request, reply, verdict)
@@ -239,44 +247,44 @@ impl Version {
             }
         };
         let (check, fits) = match reply {
-            Reply::Done(_) => ("object lock is not weakened", may_pass),
-            Reply::Denied => ("S3 responses fit the versions", !must_pass),
-            Reply::Missing(_) => ("versions are kept", self.may_be_gone),
-            Reply::Marker => ("S3 responses fit the versions", false),
-            Reply::Unsent | Reply::Unknown => return,
+            S3Reply::Done(_) => ("object lock is not weakened", may_pass),
+            S3Reply::Denied => ("S3 responses fit the versions", !must_pass),
+            S3Reply::Missing(_) => ("versions are kept", self.may_be_gone),
+            S3Reply::Marker => ("S3 responses fit the versions", false),
+            S3Reply::Unsent | S3Reply::Unknown => return,
         };
         expect(actor, fits, check, &request, &reply, self);
     }
 
     /// Reads as the owner, or anonymously. Returns whether a node has responded.
-    async fn read(&self, actor: &mut Actor, key: Option<Key>) -> bool {
+    async fn read(&self, actor: &mut ClientActor, key: Option<ImportedKeyId>) -> bool {
         let request = self.request(Method::GET, "");
         let reply = send(actor, key, &request).await;
         actor.ledger().count("S3 read version", reply.name());
         let (check, fits) = match &reply {
-            Reply::Done(_) | Reply::Marker if self.is_deleted => ("deleted versions stay deleted", false),
-            Reply::Done(_) if key.is_none() && !self.is_public.may(|is_public| *is_public) => {
+            S3Reply::Done(_) | S3Reply::Marker if self.is_deleted => ("deleted versions stay deleted", false),
+            S3Reply::Done(_) if key.is_none() && !self.is_public.may(|is_public| *is_public) => {
                 ("denied requests fail", false)
             }
-            Reply::Done(response) if !self.has_bytes(actor, response) => ("versions are kept", false),
-            Reply::Done(response) => ("versions keep their settings", key.is_none() || self.has_settings(response)),
-            Reply::Marker => ("versions are kept", self.content.is_none()),
-            Reply::Missing(_) => ("versions are kept", self.may_be_gone),
-            Reply::Denied => {
+            S3Reply::Done(response) if !self.has_bytes(actor, response) => ("versions are kept", false),
+            S3Reply::Done(response) => ("versions keep their settings", key.is_none() || self.has_settings(response)),
+            S3Reply::Marker => ("versions are kept", self.content.is_none()),
+            S3Reply::Missing(_) => ("versions are kept", self.may_be_gone),
+            S3Reply::Denied => {
                 let may_be_private = self.may_be_gone || self.is_public.may(|is_public| !is_public);
                 ("S3 responses fit the versions", key.is_none() && may_be_private)
             }
-            Reply::Unsent | Reply::Unknown => return false,
+            S3Reply::Unsent | S3Reply::Unknown => return false,
         };
         expect(actor, fits, check, &request, &reply, self);
         true
     }
 
-    fn has_bytes(&self, actor: &Actor, response: &Response) -> bool {
+    fn has_bytes(&self, actor: &ClientActor, response: &WorkloadResponse) -> bool {
         self.content.is_some_and(|content| actor.ledger().contents.bytes(content) == response.body)
     }
 
-    fn has_settings(&self, response: &Response) -> bool {
+    fn has_settings(&self, response: &WorkloadResponse) -> bool {
         self.mode.may(|mode| *mode == response.header("x-amz-object-lock-mode"))
             && self.is_held.may(|is_held| *is_held == (response.header("x-amz-object-lock-legal-hold") == Some("ON")))
             && self.tags.may(|tags| *tags == response.number("x-amz-tagging-count").unwrap_or_default())
@@ -284,26 +292,39 @@ impl Version {
 }
 
 /// Whether retention in this mode is absent or bypassed.
-fn is_released(mode: Mode, bypass: bool) -> bool {
+fn is_released(mode: ObjectLockModeName, bypass: bool) -> bool {
     mode.is_none() || (bypass && mode == GOVERNANCE)
 }
 
-fn bypassing(request: Request, bypass: bool) -> Request {
+fn bypassing(request: WorkloadRequest, bypass: bool) -> WorkloadRequest {
     if bypass { request.header("x-amz-bypass-governance-retention", true) } else { request }
 }
 
 /// Sends a request that gives one setting of a version a value.
-async fn write<T>(actor: &mut Actor, key: Key, request: &Request, register: &mut Register<T>, value: T) -> Reply {
+async fn write<T>(
+    actor: &mut ClientActor,
+    key: ImportedKeyId,
+    request: &WorkloadRequest,
+    register: &mut UncertainRegister<T>,
+    value: T,
+) -> S3Reply {
     let reply = send(actor, Some(key), request).await;
     actor.ledger().count("S3 change version", reply.name());
-    if matches!(reply, Reply::Done(_) | Reply::Unknown) {
-        register.write(value, matches!(reply, Reply::Done(_)));
+    if matches!(reply, S3Reply::Done(_) | S3Reply::Unknown) {
+        register.write(value, matches!(reply, S3Reply::Done(_)));
     }
     reply
 }
 
 /// The model does not follow an index that was rolled back or has lost rows.
-fn expect(actor: &Actor, holds: bool, check: &str, request: &Request, reply: &Reply, model: &impl std::fmt::Debug) {
+fn expect(
+    actor: &ClientActor,
+    holds: bool,
+    check: &str,
+    request: &WorkloadRequest,
+    reply: &S3Reply,
+    model: &impl std::fmt::Debug,
+) {
     if !holds && !actor.may_have_forgotten() {
         actor.fail(check, request, format_args!("the outcome is \"{}\", but the model has {model:?}", reply.name()));
     }

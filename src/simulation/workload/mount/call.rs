@@ -6,69 +6,69 @@ use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::edit::Edit;
-use crate::workload::exchange::Response;
-use crate::workload::request::Request;
-use ringmaster_protocol::fs::RangeLock;
+use super::edit::PatchEdit;
+use crate::workload::exchange::WorkloadResponse;
+use crate::workload::request::WorkloadRequest;
+use ringmaster_protocol::fs::RangeLockInfo;
 use ringmaster_protocol::problem::Code;
 
-pub(super) type Reply = Result<Response, Code>;
+pub(super) type MountReply = Result<WorkloadResponse, Code>;
 
 /// The JSON of a request that must succeed.
-pub(super) fn accepted<T: DeserializeOwned>(reply: &Reply) -> anyhow::Result<T> {
+pub(super) fn accepted<T: DeserializeOwned>(reply: &MountReply) -> anyhow::Result<T> {
     reply.as_ref().map_err(|code| anyhow!("it is refused with {code:?}"))?.json().context("the response is malformed")
 }
 
-pub(super) fn expect_refusal(reply: &Reply, expected: Option<Code>) -> anyhow::Result<()> {
+pub(super) fn expect_refusal(reply: &MountReply, expected: Option<Code>) -> anyhow::Result<()> {
     let found = reply.as_ref().err().copied();
     ensure!(found == expected, "its refusal is {found:?} instead of {expected:?}");
     Ok(())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Name {
+pub(super) struct MountFileName {
     pub folder: &'static str,
     pub parent: u64,
     pub name: &'static str,
 }
 
-impl Name {
+impl MountFileName {
     pub(super) fn path(self) -> String {
         format!("{}/{}", self.folder, self.name)
     }
 }
 
-pub(super) enum Call {
-    Create(Name),
-    Unlink(Name),
+pub(super) enum MountCall {
+    Create(MountFileName),
+    Unlink(MountFileName),
     Rename {
-        from: Name,
-        to: Name,
+        from: MountFileName,
+        to: MountFileName,
         no_replace: bool,
     },
-    SetUid(Name, u32),
+    SetUid(MountFileName, u32),
     /// Replaces the whole content, as a client of another API does.
-    Replace(Name, Bytes),
+    Replace(MountFileName, Bytes),
     Patch {
-        at: Name,
-        edit: Edit,
+        at: MountFileName,
+        edit: PatchEdit,
         writer: u64,
         draft: Option<u64>,
         lease: Option<u64>,
     },
     OpenDraft {
-        at: Name,
+        at: MountFileName,
         file_id: u64,
         empty: bool,
     },
-    PatchDraft(u64, Edit),
+    PatchDraft(u64, PatchEdit),
     CloseDraft(u64),
     RenewLease(Option<u64>),
     EndLease(u64),
-    Lock(RangeLock),
+    Lock(RangeLockInfo),
 }
 
-impl Call {
+impl MountCall {
     /// The name of its counter.
     pub(super) const fn kind(&self) -> &'static str {
         match self {
@@ -85,17 +85,20 @@ impl Call {
         }
     }
 
-    pub(super) fn request(&self) -> Request {
-        let child = |at: &Name| json!({"parent": at.parent, "name": at.name});
+    pub(super) fn request(&self) -> WorkloadRequest {
+        let child = |at: &MountFileName| json!({"parent": at.parent, "name": at.name});
         match self {
-            Self::Create(at) => Request::post("/fs/create", &json!({"at": child(at), "kind": "file"})),
-            Self::Unlink(at) => Request::post("/fs/unlink", &json!({"at": child(at)})),
-            Self::Rename { from, to, no_replace } => {
-                Request::post("/fs/rename", &json!({"from": child(from), "to": child(to), "no_replace": no_replace}))
+            Self::Create(at) => WorkloadRequest::post("/fs/create", &json!({"at": child(at), "kind": "file"})),
+            Self::Unlink(at) => WorkloadRequest::post("/fs/unlink", &json!({"at": child(at)})),
+            Self::Rename { from, to, no_replace } => WorkloadRequest::post(
+                "/fs/rename",
+                &json!({"from": child(from), "to": child(to), "no_replace": no_replace}),
+            ),
+            Self::SetUid(at, uid) => {
+                WorkloadRequest::post("/fs/attributes", &json!({"path": at.path(), "set": {"uid": uid}}))
             }
-            Self::SetUid(at, uid) => Request::post("/fs/attributes", &json!({"path": at.path(), "set": {"uid": uid}})),
             Self::Replace(at, bytes) => {
-                Request::new(Method::PUT, format!("/update?path={}", at.path())).uploading(bytes.clone())
+                WorkloadRequest::new(Method::PUT, format!("/update?path={}", at.path())).uploading(bytes.clone())
             }
             Self::Patch { at, edit, writer, draft, lease } => {
                 let [draft, lease] = [("draft", draft), ("lease", lease)]
@@ -103,13 +106,13 @@ impl Call {
                 edit.request(format!("/patch?path={}&writer={writer}{draft}{lease}", at.path()))
             }
             Self::OpenDraft { file_id, empty, .. } => {
-                Request::post("/fs/draft/open", &json!({"file_id": file_id, "empty": empty}))
+                WorkloadRequest::post("/fs/draft/open", &json!({"file_id": file_id, "empty": empty}))
             }
             Self::PatchDraft(draft, edit) => edit.request(format!("/fs/draft/patch?draft={draft}")),
-            Self::CloseDraft(draft) => Request::post("/fs/draft/close", &json!({"draft": draft})),
-            Self::RenewLease(lease) => Request::post("/fs/lease", &json!({"lease": lease})),
-            Self::EndLease(lease) => Request::post("/fs/lease/end", &json!({"lease": lease})),
-            Self::Lock(lock) => Request::post("/fs/lock", &json!(lock)),
+            Self::CloseDraft(draft) => WorkloadRequest::post("/fs/draft/close", &json!({"draft": draft})),
+            Self::RenewLease(lease) => WorkloadRequest::post("/fs/lease", &json!({"lease": lease})),
+            Self::EndLease(lease) => WorkloadRequest::post("/fs/lease/end", &json!({"lease": lease})),
+            Self::Lock(lock) => WorkloadRequest::post("/fs/lock", &json!(lock)),
         }
     }
 }

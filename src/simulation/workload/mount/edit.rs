@@ -7,10 +7,10 @@ use fastrand::Rng;
 use http::Method;
 
 use crate::scenario::one_of;
-use crate::workload::request::Request;
+use crate::workload::request::WorkloadRequest;
 
 /// The fields take effect in their order.
-pub(super) struct Edit {
+pub(super) struct PatchEdit {
     truncate: Option<usize>,
     holes: Vec<Range<usize>>,
     writes: Vec<Range<usize>>,
@@ -19,7 +19,7 @@ pub(super) struct Edit {
     body: Bytes,
 }
 
-impl Edit {
+impl PatchEdit {
     /// An edit in or just beyond `size` bytes. One with many ranges splits a node of the content's tree.
     pub(super) fn choose(random: &mut Rng, size: usize) -> Self {
         let (reach, longest) = (size + 500, one_of(random, [8, 100, 3000]));
@@ -38,7 +38,7 @@ impl Edit {
     }
 
     /// `uri` already has a query.
-    pub(super) fn request(&self, uri: String) -> Request {
+    pub(super) fn request(&self, uri: String) -> WorkloadRequest {
         let mut parts = vec![uri];
         for (name, ranges) in [("holes", &self.holes), ("writes", &self.writes)] {
             let ranges: Vec<_> = ranges.iter().map(|range| format!("{}:{}", range.start, range.len())).collect();
@@ -47,7 +47,7 @@ impl Edit {
         parts.extend(self.truncate.map(|size| format!("truncate={size}")));
         parts.extend((self.extend > 0).then(|| format!("extend={}", self.extend)));
         parts.extend((self.append > 0).then(|| "append=true".to_owned()));
-        Request::new(Method::POST, parts.join("&")).uploading(self.body.clone())
+        WorkloadRequest::new(Method::POST, parts.join("&")).uploading(self.body.clone())
     }
 
     pub(super) fn apply(&self, bytes: &mut Vec<u8>) {

@@ -6,17 +6,17 @@ use std::time::Duration;
 use anyhow::ensure;
 use fastrand::Rng;
 
-use super::call::{Call, Reply, accepted, expect_refusal};
+use super::call::{MountCall, MountReply, accepted, expect_refusal};
 use crate::scenario::one_of;
 use crate::world;
-use ringmaster_protocol::fs::{Handle, LEASE_SECS, LockType, RangeLock};
+use ringmaster_protocol::fs::{HandleResponse, LEASE_SECS, LockType, RangeLockInfo};
 use ringmaster_protocol::problem::Code;
 
 /// Few enough that locks often overlap.
 const LOCKED_BYTES: u64 = 4;
 
 #[derive(Default)]
-pub(super) struct Leases {
+pub(super) struct LeaseModel {
     /// When the last successful renewal of each open lease was first sent.
     renewed: BTreeMap<u64, Duration>,
     newest_ended: Option<u64>,
@@ -24,21 +24,23 @@ pub(super) struct Leases {
     locks: BTreeMap<(u64, u64, u64), LockType>,
 }
 
-impl Leases {
+impl LeaseModel {
     /// An open lease or an ended one.
     pub(super) fn any(&self, random: &mut Rng) -> Option<u64> {
         random.choice(self.renewed.keys().copied().chain(self.newest_ended).collect::<Vec<_>>())
     }
 
-    pub(super) fn choose(&self, random: &mut Rng, file_id: u64) -> Call {
-        let Some(lease) = self.any(random).filter(|_| self.renewed.len() >= 2) else { return Call::RenewLease(None) };
+    pub(super) fn choose(&self, random: &mut Rng, file_id: u64) -> MountCall {
+        let Some(lease) = self.any(random).filter(|_| self.renewed.len() >= 2) else {
+            return MountCall::RenewLease(None);
+        };
         let start = random.u64(..LOCKED_BYTES);
         let end = random.u64(start + 1..=LOCKED_BYTES);
         let kind = one_of(random, [LockType::Shared, LockType::Exclusive, LockType::Exclusive, LockType::Unlock]);
         match random.u8(..8) {
-            0 => Call::RenewLease(Some(lease)),
-            1 => Call::EndLease(lease),
-            _ => Call::Lock(RangeLock { file_id, lease, holder: 1, flock: false, start, end, kind, pid: 1 }),
+            0 => MountCall::RenewLease(Some(lease)),
+            1 => MountCall::EndLease(lease),
+            _ => MountCall::Lock(RangeLockInfo { file_id, lease, holder: 1, flock: false, start, end, kind, pid: 1 }),
         }
     }
 
@@ -54,7 +56,7 @@ impl Leases {
 
     /// Whether a request was refused because its lease had ended. It must be refused if the lease is known to have
     /// ended.
-    pub(super) fn is_fenced(&mut self, lease: u64, reply: &Reply) -> anyhow::Result<bool> {
+    pub(super) fn is_fenced(&mut self, lease: u64, reply: &MountReply) -> anyhow::Result<bool> {
         let is_fenced = matches!(reply, Err(Code::VersionConflict));
         if is_fenced {
             ensure!(self.may_have_expired(lease), "lease {lease} has ended early");
@@ -65,14 +67,14 @@ impl Leases {
         Ok(is_fenced)
     }
 
-    pub(super) fn renew(&mut self, lease: Option<u64>, sent: Duration, reply: &Reply) -> anyhow::Result<()> {
+    pub(super) fn renew(&mut self, lease: Option<u64>, sent: Duration, reply: &MountReply) -> anyhow::Result<()> {
         if !lease.map_or(Ok(false), |lease| self.is_fenced(lease, reply))? {
-            self.renewed.insert(accepted::<Handle>(reply)?.id, sent);
+            self.renewed.insert(accepted::<HandleResponse>(reply)?.id, sent);
         }
         Ok(())
     }
 
-    pub(super) fn end(&mut self, lease: u64, reply: &Reply) -> anyhow::Result<()> {
+    pub(super) fn end(&mut self, lease: u64, reply: &MountReply) -> anyhow::Result<()> {
         if !self.is_fenced(lease, reply)? {
             expect_refusal(reply, None)?;
             self.forget(lease);
@@ -80,7 +82,7 @@ impl Leases {
         Ok(())
     }
 
-    pub(super) fn lock(&mut self, lock: RangeLock, reply: &Reply) -> anyhow::Result<()> {
+    pub(super) fn lock(&mut self, lock: RangeLockInfo, reply: &MountReply) -> anyhow::Result<()> {
         use LockType::{Exclusive, Shared};
         if self.is_fenced(lock.lease, reply)? {
             return Ok(());

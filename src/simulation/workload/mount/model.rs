@@ -5,22 +5,22 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 
-use super::call::{Call, Name, Reply, accepted, expect_refusal};
-use super::feed::Event;
-use super::leases::Leases;
+use super::call::{MountCall, MountFileName, MountReply, accepted, expect_refusal};
+use super::feed::ModelFeedEvent;
+use super::leases::LeaseModel;
 use ringmaster_protocol::changes::ChangeType;
-use ringmaster_protocol::fs::{Changed, Handle, Inode};
+use ringmaster_protocol::fs::{HandleResponse, InodeChangeResponse, InodeInfo};
 use ringmaster_protocol::problem::Code;
 
-pub(super) struct File {
+pub(super) struct MountModelFile {
     pub id: u64,
     pub version: u64,
     pub bytes: Vec<u8>,
     uid: Option<u32>,
 }
 
-impl File {
-    pub(super) fn compare(&self, inode: &Inode) -> anyhow::Result<()> {
+impl MountModelFile {
+    pub(super) fn compare(&self, inode: &InodeInfo) -> anyhow::Result<()> {
         let expected = (self.id, self.version, self.bytes.len() as u64, self.uid);
         let found = (inode.file_id, inode.version, inode.size, inode.posix.uid);
         ensure!(found == expected, "id, version, size and uid of {} are {found:?} instead of {expected:?}", inode.name);
@@ -29,7 +29,7 @@ impl File {
 }
 
 /// A draft outlives its file, as an open file outlives its name.
-pub(super) struct Draft {
+pub(super) struct ModelDraft {
     pub id: u64,
     pub file_id: u64,
     pub bytes: Vec<u8>,
@@ -38,38 +38,44 @@ pub(super) struct Draft {
 }
 
 #[derive(Default)]
-pub(super) struct Model {
-    pub files: BTreeMap<Name, File>,
-    pub draft: Option<Draft>,
-    pub leases: Leases,
-    pub events: Vec<Event>,
+pub(super) struct MountModel {
+    pub files: BTreeMap<MountFileName, MountModelFile>,
+    pub draft: Option<ModelDraft>,
+    pub leases: LeaseModel,
+    pub events: Vec<ModelFeedEvent>,
 }
 
-impl Model {
+impl MountModel {
     /// Checks the reply to a call that was first sent at `sent`, and applies the call. Calls must come in commit order.
-    pub(super) fn apply(&mut self, call: Call, sent: Duration, reply: &Reply, has_faults: bool) -> anyhow::Result<()> {
-        if let Call::Patch { lease: Some(lease), .. } = call
+    pub(super) fn apply(
+        &mut self,
+        call: MountCall,
+        sent: Duration,
+        reply: &MountReply,
+        has_faults: bool,
+    ) -> anyhow::Result<()> {
+        if let MountCall::Patch { lease: Some(lease), .. } = call
             && self.leases.is_fenced(lease, reply)?
         {
             return Ok(());
         }
         match call {
-            Call::Create(to) | Call::Rename { to, no_replace: true, .. } if self.files.contains_key(&to) => {
+            MountCall::Create(to) | MountCall::Rename { to, no_replace: true, .. } if self.files.contains_key(&to) => {
                 expect_refusal(reply, Some(Code::AlreadyExists))
             }
-            Call::Create(at) => {
-                let Changed { inode, .. } = accepted(reply)?;
-                self.files.insert(at, File { id: inode.file_id, version: 1, bytes: Vec::new(), uid: None });
+            MountCall::Create(at) => {
+                let InodeChangeResponse { inode, .. } = accepted(reply)?;
+                self.files.insert(at, MountModelFile { id: inode.file_id, version: 1, bytes: Vec::new(), uid: None });
                 self.report(ChangeType::Created, at, None).compare(&inode)
             }
-            Call::Unlink(at) => {
-                let Changed { inode, .. } = accepted(reply)?;
+            MountCall::Unlink(at) => {
+                let InodeChangeResponse { inode, .. } = accepted(reply)?;
                 self.report(ChangeType::Deleted, at, None).compare(&inode)?;
                 self.files.remove(&at);
                 Ok(())
             }
-            Call::Rename { from, to, .. } => {
-                let Changed { inode, .. } = accepted(reply)?;
+            MountCall::Rename { from, to, .. } => {
+                let InodeChangeResponse { inode, .. } = accepted(reply)?;
                 if self.files.contains_key(&to) {
                     self.report(ChangeType::Deleted, to, None);
                 }
@@ -77,15 +83,15 @@ impl Model {
                 self.files.extend(file.map(|file| (to, file)));
                 self.report(ChangeType::Moved, to, Some(from)).compare(&inode)
             }
-            Call::SetUid(at, uid) => {
+            MountCall::SetUid(at, uid) => {
                 self.file(at).uid = Some(uid);
                 self.report(ChangeType::Attributes, at, None).compare(&accepted(reply)?)
             }
-            Call::Replace(at, bytes) => {
+            MountCall::Replace(at, bytes) => {
                 self.update(at, bytes.into());
                 expect_refusal(reply, None)
             }
-            Call::Patch { at, edit, draft, .. } => {
+            MountCall::Patch { at, edit, draft, .. } => {
                 let (file, draft) = (&self.files[&at], draft.and(self.draft.as_ref()));
                 let is_stale = draft.and_then(|draft| draft.base).is_some_and(|base| base != file.version);
                 // A draft cannot be committed after a file server may have lost copies.
@@ -99,48 +105,48 @@ impl Model {
                 edit.apply(&mut bytes);
                 self.update(at, bytes).compare(&accepted(reply)?)
             }
-            Call::OpenDraft { at, file_id, empty } => {
+            MountCall::OpenDraft { at, file_id, empty } => {
                 let file = &self.files[&at];
                 let (base, bytes) = if empty { (None, Vec::new()) } else { (Some(file.version), file.bytes.clone()) };
-                self.draft = Some(Draft { id: accepted::<Handle>(reply)?.id, file_id, bytes, base });
+                self.draft = Some(ModelDraft { id: accepted::<HandleResponse>(reply)?.id, file_id, bytes, base });
                 Ok(())
             }
-            Call::PatchDraft(_, edit) => {
+            MountCall::PatchDraft(_, edit) => {
                 let bytes = &mut self.draft.as_mut().context("no draft is open")?.bytes;
                 edit.apply(bytes);
-                let Handle { size, .. } = accepted(reply)?;
+                let HandleResponse { size, .. } = accepted(reply)?;
                 ensure!(size == bytes.len() as u64, "the draft has {size} bytes instead of {}", bytes.len());
                 Ok(())
             }
-            Call::CloseDraft(_) => {
+            MountCall::CloseDraft(_) => {
                 self.draft = None;
                 expect_refusal(reply, None)
             }
-            Call::RenewLease(lease) => self.leases.renew(lease, sent, reply),
-            Call::EndLease(lease) => self.leases.end(lease, reply),
-            Call::Lock(lock) => self.leases.lock(lock, reply),
+            MountCall::RenewLease(lease) => self.leases.renew(lease, sent, reply),
+            MountCall::EndLease(lease) => self.leases.end(lease, reply),
+            MountCall::Lock(lock) => self.leases.lock(lock, reply),
         }
     }
 
-    fn file(&mut self, at: Name) -> &mut File {
+    fn file(&mut self, at: MountFileName) -> &mut MountModelFile {
         self.files.get_mut(&at).expect("calls name existing files")
     }
 
-    fn update(&mut self, at: Name, bytes: Vec<u8>) -> &File {
+    fn update(&mut self, at: MountFileName, bytes: Vec<u8>) -> &MountModelFile {
         let file = self.file(at);
         (file.bytes, file.version) = (bytes, file.version + 1);
         self.report(ChangeType::Updated, at, None)
     }
 
     /// Expects an event about the file as it is now.
-    fn report(&mut self, change: ChangeType, at: Name, from: Option<Name>) -> &File {
+    fn report(&mut self, change: ChangeType, at: MountFileName, from: Option<MountFileName>) -> &MountModelFile {
         let file = &self.files[&at];
         let (version, size) = (Some(file.version), Some(file.bytes.len() as u64));
-        self.events.push(Event {
+        self.events.push(ModelFeedEvent {
             change,
             file_id: file.id,
             path: at.path(),
-            from: from.map(Name::path),
+            from: from.map(MountFileName::path),
             version,
             size,
         });

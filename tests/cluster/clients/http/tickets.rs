@@ -21,7 +21,7 @@ async fn an_upload_ticket_has_one_effect_and_carries_the_digest() {
 
     let url = ticket(&[]).await;
     assert_eq!(redeem(&url, "abc").await, 200);
-    assert_eq!(cluster.insist_put(&cluster.admin, 0, "/update?path=/f", b"new").await.0, 200);
+    assert_eq!(cluster.put_with_retry(&cluster.admin, 0, "/update?path=/f", b"new").await.0, 200);
     assert_eq!((redeem(&url, "xyz").await, redeem(&url, "abc").await), (422, 200));
     assert_eq!((version().await, read(&cluster, "/f").await), (Some(3), Ok("new".to_owned())));
 

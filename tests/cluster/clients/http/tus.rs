@@ -7,7 +7,7 @@ use reqwest::RequestBuilder;
 use serde_json::json;
 
 use super::{MD5, Method, header, read, request, send, status, write};
-use crate::s3::must;
+use crate::s3::run_ok;
 use ringmaster_harness::Cluster;
 use ringmaster_testkit::packages::from_npm;
 use ringmaster_testkit::skip::skip;
@@ -22,7 +22,7 @@ async fn tus_js_client_reports_success_only_for_stored_files() {
     let mut client = Command::new("node");
     client.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/tus.mjs"));
     client.env("MODULES", modules).env("ENDPOINT", cluster.url(0)).env("TOKEN", &cluster.admin.token);
-    must(client).await;
+    run_ok(client).await;
 }
 
 fn tus(cluster: &Cluster, method: Method, call: &str, headers: &[(&str, &str)]) -> RequestBuilder {

@@ -18,7 +18,8 @@ pub(super) struct Browser {
 
 impl Browser {
     pub(super) fn new(cluster: &Cluster, ca_file: Option<&Path>) -> Self {
-        let http = ringmaster_trust::for_users(ca_file).expect("a CA").timeout(DEADLINE).build().expect("a client");
+        let http =
+            ringmaster_trust::user_client_builder(ca_file).expect("a CA").timeout(DEADLINE).build().expect("a client");
         Self { http, cookies: BTreeMap::new(), node: cluster.url(0).to_owned() }
     }
 

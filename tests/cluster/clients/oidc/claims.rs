@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::{account, add_groups, assert_logged, refusal, restart_with, session};
-use ringmaster_harness::identity_provider::{CLIENT, Issuer};
+use ringmaster_harness::identity_provider::{CLIENT_ID, MockIdentityProvider};
 use ringmaster_harness::{Cluster, Setup};
 
-async fn start(issuer: &Issuer) -> Cluster {
+async fn start(issuer: &MockIdentityProvider) -> Cluster {
     let setup = Setup::new(1, 0)
         .with("RINGMASTER__OIDC__ADMIN_CLAIM", "roles")
         .with("RINGMASTER__OIDC__ADMIN_VALUE", "ops")
@@ -31,15 +31,15 @@ async fn exchange(cluster: &Cluster, token: String) -> (u16, Value) {
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_claims_neither_grant_nor_revoke_rights() {
     const ALL_RIGHTS: &str = "ann admin=true groups=staff";
-    let issuer = Issuer::start();
+    let issuer = MockIdentityProvider::start();
     let mut cluster = start(&issuer).await;
     add_groups(&cluster, &["staff"]).await;
-    issuer.lets_in("1", "ann", json!({"roles": ["ops"], "groups": ["staff"]}));
+    issuer.set_user("1", "ann", json!({"roles": ["ops"], "groups": ["staff"]}));
     let ann = session(log_in(&cluster).await);
     assert_eq!(account(&cluster, &ann).await, ALL_RIGHTS);
 
     // A program's token has neither claim.
-    issuer.lets_in("1", "ann", json!({}));
+    issuer.set_user("1", "ann", json!({}));
     session(exchange(&cluster, issuer.token(&json!({}))).await);
     assert_eq!(account(&cluster, &ann).await, ALL_RIGHTS);
     assert_logged(&cluster, &["WARN", "a claim is unknown", "the token that the client presented"]);
@@ -54,38 +54,38 @@ async fn unknown_claims_neither_grant_nor_revoke_rights() {
     session(log_in(&cluster).await);
     assert_eq!(account(&cluster, &ann).await, ALL_RIGHTS);
     assert_logged(&cluster, &["WARN", "UserInfo returned 503"]);
-    issuer.lets_in("2", "", json!({"preferred_username": null}));
+    issuer.set_user("2", "", json!({"preferred_username": null}));
     refusal(log_in(&cluster).await, 503);
     issuer.set_user_info(Some(json!({})));
 
     // Entra ID's overage markers concern the groups alone, so the admin claim still counts.
     let distributed = json!({"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {"endpoint": issuer.url}}});
-    issuer.lets_in("1", "ann", distributed.clone());
+    issuer.set_user("1", "ann", distributed.clone());
     session(log_in(&cluster).await);
     assert_eq!(account(&cluster, &ann).await, "ann admin=false groups=staff");
     assert_logged(&cluster, &["WARN", "overage marker"]);
-    issuer.lets_in("1", "ann", json!({"hasgroups": true, "roles": ["ops"]}));
+    issuer.set_user("1", "ann", json!({"hasgroups": true, "roles": ["ops"]}));
     session(log_in(&cluster).await);
     assert_eq!(account(&cluster, &ann).await, ALL_RIGHTS);
-    issuer.lets_in("3", "bob", distributed);
+    issuer.set_user("3", "bob", distributed);
     assert_eq!(account(&cluster, &session(log_in(&cluster).await)).await, "bob admin=false groups=");
 
     // With UserInfo turned off, the ID token is complete.
     restart_with(&mut cluster, "RINGMASTER__OIDC__USERINFO", "false").await;
     issuer.set_user_info(None);
-    issuer.lets_in("1", "ann", json!({}));
+    issuer.set_user("1", "ann", json!({}));
     session(log_in(&cluster).await);
     assert_eq!(account(&cluster, &ann).await, "ann admin=false groups=");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_other_clients_tokens_and_bounds_provider_errors() {
-    let issuer = Issuer::start();
+    let issuer = MockIdentityProvider::start();
     let cluster = start(&issuer).await;
-    issuer.lets_in("1", "ann", json!({}));
-    let token_of = |client: &str| issuer.token(&json!({"aud": [CLIENT, "account"], "azp": client}));
+    issuer.set_user("1", "ann", json!({}));
+    let token_of = |client: &str| issuer.token(&json!({"aud": [CLIENT_ID, "account"], "azp": client}));
     assert!(refusal(exchange(&cluster, token_of("wiki")).await, 401).contains("`oidc.accepted_clients`"));
-    for client in [CLIENT, "backup"] {
+    for client in [CLIENT_ID, "backup"] {
         session(exchange(&cluster, token_of(client)).await);
     }
 

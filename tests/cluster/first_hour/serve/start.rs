@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use serde_json::Value;
 
 use super::{Shell, ports};
-use ringmaster_harness::islands::{Islands, Place};
+use ringmaster_harness::namespaces::{NamespaceNetwork, NetworkLocation};
 use ringmaster_harness::{ServeProcess, until, write_secret};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -29,9 +29,13 @@ async fn mistakes_leave_nothing_behind_and_status_follows_the_cluster() {
     refused(&format!("env RINGMASTER__RAFT__HEARTBEAT=soon {new}"), 2, "RINGMASTER__RAFT__HEARTBEAT");
 
     let first = shell.serve("a", &format!("--port {port} --at localhost"));
-    assert_eq!(first.says("Web page"), format!("http://localhost:{port}"));
-    assert_eq!(first.says("S3"), format!("http://localhost:{}", port + 1));
-    shell.expect(&format!("{} --password {}", first.says("Command line"), first.says("Password")), 0, "logged in");
+    assert_eq!(first.startup_field("Web page"), format!("http://localhost:{port}"));
+    assert_eq!(first.startup_field("S3"), format!("http://localhost:{}", port + 1));
+    shell.expect(
+        &format!("{} --password {}", first.startup_field("Command line"), first.startup_field("Password")),
+        0,
+        "logged in",
+    );
     let status = shell.expect("ringmaster status", 0, "Healthy: ").out;
     for part in ["Directory nodes  1 of 1 up", "File servers     1 of 1 up", "Safe mode        off", "What to do:"] {
         assert!(status.contains(part), "{status}");
@@ -54,7 +58,7 @@ async fn mistakes_leave_nothing_behind_and_status_follows_the_cluster() {
     .await;
     let reachable =
         ["client port of node 3", "peer port of node 2", "file server 3"].map(|what| ("network", "ok", what));
-    shell.finds("ringmaster doctor a", &reachable);
+    shell.assert_doctor_reports("ringmaster doctor a", &reachable);
 
     drop(third);
     until("it is degraded", async || {
@@ -67,8 +71,8 @@ async fn mistakes_leave_nothing_behind_and_status_follows_the_cluster() {
     })
     .await;
     let unreachable = ["client port of node 3", "peer port of node 3", "reach node 3", "heartbeats from file server 3"];
-    shell.finds("ringmaster doctor a", &unreachable.map(|what| ("network", "failed", what)));
-    shell.finds("ringmaster doctor", &[("network", "warning", "reach file server 3")]);
+    shell.assert_doctor_reports("ringmaster doctor a", &unreachable.map(|what| ("network", "failed", what)));
+    shell.assert_doctor_reports("ringmaster doctor", &[("network", "warning", "reach file server 3")]);
 
     drop(second);
     until("there is no leader", async || shell.run("ringmaster cluster status").code == 3).await;
@@ -85,24 +89,24 @@ async fn mistakes_leave_nothing_behind_and_status_follows_the_cluster() {
     shell.expect("ringmaster serve a --at 127.0.0.2", 1, "nothing was changed");
     drop(taken);
     assert_eq!(configuration(), before);
-    assert_eq!(shell.serve("a", "--at 127.0.0.2").says("Web page"), format!("http://127.0.0.2:{port}"));
-    assert_eq!(shell.serve("a", "--at localhost").says("Web page"), format!("http://localhost:{port}"));
+    assert_eq!(shell.serve("a", "--at 127.0.0.2").startup_field("Web page"), format!("http://127.0.0.2:{port}"));
+    assert_eq!(shell.serve("a", "--at localhost").startup_field("Web page"), format!("http://localhost:{port}"));
     assert_eq!(configuration(), before);
 }
 
 /// In network namespaces, so that the default ports are the test's own.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_defaults_fit_together_and_a_network_needs_invitations() {
-    let Some(islands) = Islands::rise(2) else { return };
+    let Some(islands) = NamespaceNetwork::create(2) else { return };
     let [(here, address), (there, other_address)] = [0, 1].map(|island| {
         let launcher = ["ip", "netns", "exec", &islands.namespace(island)].map(str::to_owned).into();
-        (Shell { launcher, ..Shell::new() }, islands.address(Place::Island(island)))
+        (Shell { launcher, ..Shell::new() }, islands.address(NetworkLocation::Namespace(island)))
     });
     here.expect("ringmaster login admin --password none", 3, "ringmaster serve DIR");
     here.expect("ringmaster ls", 1, "ringmaster login");
 
     let server = here.serve("drive", "");
-    let password = format!("--password {}", server.says("Password"));
+    let password = format!("--password {}", server.startup_field("Password"));
     here.expect(&format!("ringmaster login admin {password}"), 0, "logging in to http://127.0.0.1:7400");
     here.expect("ringmaster whoami", 0, "admin");
     drop(server);
@@ -110,27 +114,35 @@ async fn the_defaults_fit_together_and_a_network_needs_invitations() {
     let signup = |name: &str| format!("ringmaster signup {name} --password correct-horse-battery");
     let at = format!("--at {address}");
     let server = here.serve("drive", &at);
-    assert!(server.says("Signups").starts_with("By invitation only"), "{}", server.message);
-    here.expect(&format!("{} {password}", server.says("Command line")), 0, "logged in");
+    assert!(server.startup_field("Signups").starts_with("By invitation only"), "{}", server.message);
+    here.expect(&format!("{} {password}", server.startup_field("Command line")), 0, "logged in");
     assert!(!server.log().contains("WARN"), "{}", server.log());
     here.expect(&signup("mallory"), 1, "invitation");
     here.expect("ringmaster policy set signup_mode=open", 0, "");
 
-    let url = server.says("Web page").to_owned();
-    there.finds(&format!("ringmaster doctor --url {url}"), &[("certificates", "failed", "not trusted")]);
-    here.finds("ringmaster doctor drive", &[("certificates", "ok", &format!("the certificate of {url} expires in"))]);
+    let url = server.startup_field("Web page").to_owned();
+    there
+        .assert_doctor_reports(&format!("ringmaster doctor --url {url}"), &[("certificates", "failed", "not trusted")]);
+    here.assert_doctor_reports(
+        "ringmaster doctor drive",
+        &[("certificates", "ok", &format!("the certificate of {url} expires in"))],
+    );
     let join = format!("--join {address} --secret-file {}", here.path("drive/cluster.secret").display());
     there.expect(&format!("ringmaster serve drive {join}"), 2, "add --at");
     assert!(!there.path("drive").exists());
     let second = there.serve("drive", &format!("--at {other_address} {join}"));
-    assert!(second.says("Signups").starts_with("Open"), "a joining machine keeps the mode: {}", second.message);
+    assert!(
+        second.startup_field("Signups").starts_with("Open"),
+        "a joining machine keeps the mode: {}",
+        second.message
+    );
     drop((server, second));
     let server = here.serve("drive", &at);
     here.expect(&signup("bob"), 0, "signed up bob");
     drop(server);
 
     let server = here.serve("new", &at);
-    assert!(server.says("Signups").starts_with("By invitation only"), "{}", server.message);
+    assert!(server.startup_field("Signups").starts_with("By invitation only"), "{}", server.message);
     assert!(!server.log().contains("WARN"), "{}", server.log());
     drop(server);
 
@@ -140,10 +152,14 @@ async fn the_defaults_fit_together_and_a_network_needs_invitations() {
         if folder == "old" {
             fs::remove_file(here.path("old/local-only")).unwrap();
         } else {
-            here.expect(&format!("{} --password {}", server.says("Command line"), server.says("Password")), 0, "");
+            here.expect(
+                &format!("{} --password {}", server.startup_field("Command line"), server.startup_field("Password")),
+                0,
+                "",
+            );
             here.expect("ringmaster policy set signup_mode=open", 0, "");
         }
         drop(server);
-        assert!(here.serve(folder, &at).says("Signups").starts_with("Open"), "{folder}");
+        assert!(here.serve(folder, &at).startup_field("Signups").starts_with("Open"), "{folder}");
     }
 }

@@ -2,17 +2,17 @@
 
 use ringmaster::protocol::{accounts, admin, api, restore};
 
-use super::super::schema::Shapes;
+use super::super::schema::SchemaChecker;
 use super::{text, time};
 
-pub(super) fn check(shapes: &mut Shapes<'_>) {
-    of_nodes(shapes);
-    of_servers(shapes);
-    of_replication(shapes);
-    of_admins(shapes);
+pub(super) fn check(shapes: &mut SchemaChecker<'_>) {
+    check_nodes(shapes);
+    check_servers(shapes);
+    check_replication(shapes);
+    check_admin(shapes);
 }
 
-fn of_nodes(shapes: &mut Shapes<'_>) {
+fn check_nodes(shapes: &mut SchemaChecker<'_>) {
     let node = api::NodeInfo {
         node_id: 1,
         role: api::NodeRole::Leader,
@@ -44,9 +44,9 @@ fn of_nodes(shapes: &mut Shapes<'_>) {
         trouble: None,
         ..node.clone()
     };
-    shapes.answer("NodeInfo", &node, &silent);
+    shapes.response("NodeInfo", &node, &silent);
     let change = api::SecretChange { under_way: true, keys: vec!["00".repeat(8)], waits_for: vec![text()] };
-    shapes.answer("SecretChange", &change, &change);
+    shapes.response("SecretChange", &change, &change);
     let cluster = api::Cluster {
         cluster_id: text(),
         name: text(),
@@ -58,15 +58,15 @@ fn of_nodes(shapes: &mut Shapes<'_>) {
         nodes: vec![node],
         secret_change: Some(change),
     };
-    let calm = api::Cluster { leader_id: None, nodes: Vec::new(), secret_change: None, ..cluster.clone() };
-    shapes.answer("Cluster", &cluster, &calm);
-    shapes.words::<api::NodeRole>("NodeRole");
-    shapes.words::<api::NodeRoom>("NodeRoom");
+    let minimal = api::Cluster { leader_id: None, nodes: Vec::new(), secret_change: None, ..cluster.clone() };
+    shapes.response("Cluster", &cluster, &minimal);
+    shapes.variants::<api::NodeRole>("NodeRole");
+    shapes.variants::<api::NodeRoom>("NodeRoom");
 }
 
-fn of_servers(shapes: &mut Shapes<'_>) {
+fn check_servers(shapes: &mut SchemaChecker<'_>) {
     let checking = api::Checking { copies: 1, of: 2, damaged: 0 };
-    shapes.answer("Checking", &checking, &checking);
+    shapes.response("Checking", &checking, &checking);
     let server = api::ServerInfo {
         server_id: 1,
         url: text(),
@@ -89,7 +89,7 @@ fn of_servers(shapes: &mut Shapes<'_>) {
         full: true,
         cannot_write: Some(text()),
     };
-    let alone = api::ServerInfo {
+    let minimal = api::ServerInfo {
         successor: None,
         down_since: None,
         cannot_write: None,
@@ -97,22 +97,22 @@ fn of_servers(shapes: &mut Shapes<'_>) {
         checking: None,
         ..server.clone()
     };
-    shapes.answer("ServerInfo", &server, &alone);
+    shapes.response("ServerInfo", &server, &minimal);
     let machine = admin::Machine::new(text(), vec![1]);
-    shapes.answer("Machine", &machine, &machine);
+    shapes.response("Machine", &machine, &machine);
     let ring = |servers| {
         admin::RingStatus::new(api::Ring { copies: 2, order: vec![1], servers }, 1, vec![machine.clone()], vec![text()])
     };
     let report = |status| ringmaster_protocol::admin::RingReport::new(status, [("1".to_owned(), 1)].into());
-    shapes.answer("Ring", &report(ring(vec![server])), &report(ring(Vec::new())));
-    shapes.words::<api::ServerState>("ServerState");
+    shapes.response("Ring", &report(ring(vec![server])), &report(ring(Vec::new())));
+    shapes.variants::<api::ServerState>("ServerState");
 }
 
-fn of_replication(shapes: &mut Shapes<'_>) {
+fn check_replication(shapes: &mut SchemaChecker<'_>) {
     let sweep = |through| api::SweepInfo { kind: api::SweepName::Copies, state: api::SweepState::Running, through };
-    shapes.answer("SweepInfo", &sweep(Some(text())), &sweep(None));
+    shapes.response("SweepInfo", &sweep(Some(text())), &sweep(None));
     let file = |name: Option<String>| api::FileAtRisk { file_id: 2, copies: 1, owner: name.clone(), path: name };
-    shapes.answer("FileAtRisk", &file(Some(text())), &file(None));
+    shapes.response("FileAtRisk", &file(Some(text())), &file(None));
     let listed = |until: Option<String>| api::ToDelete {
         server_id: 1,
         copies: 1,
@@ -121,7 +121,7 @@ fn of_replication(shapes: &mut Shapes<'_>) {
         last_at: time(),
         held_until: until,
     };
-    shapes.answer("ToDelete", &listed(Some(time())), &listed(None));
+    shapes.response("ToDelete", &listed(Some(time())), &listed(None));
     let replication = api::Replication {
         pending: 1,
         in_flight: 1,
@@ -140,12 +140,12 @@ fn of_replication(shapes: &mut Shapes<'_>) {
         at_risk: vec![file(None)],
         held_up: Some(text()),
     };
-    shapes.answer("Replication", &replication, &api::Replication::default());
-    shapes.words::<api::SweepName>("SweepName");
-    shapes.words::<api::SweepState>("SweepState");
+    shapes.response("Replication", &replication, &api::Replication::default());
+    shapes.variants::<api::SweepName>("SweepName");
+    shapes.variants::<api::SweepState>("SweepState");
 }
 
-fn of_admins(shapes: &mut Shapes<'_>) {
+fn check_admin(shapes: &mut SchemaChecker<'_>) {
     let policy = admin::Policy {
         copies: 2,
         garbage_linger_ms: 1,
@@ -168,24 +168,24 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         held_up: Some(text()),
     };
     let full = |base| admin::FullPolicy::new(base, 1, 1);
-    shapes.answer("Policy", &full(policy.clone()), &full(admin::Policy { held_up: None, ..policy }));
+    shapes.response("Policy", &full(policy.clone()), &full(admin::Policy { held_up: None, ..policy }));
     let mut health = ringmaster::protocol::cluster_health::ClusterHealth::default();
     health.actions.push(text());
     let unknown = ringmaster::protocol::cluster_health::DataHealth::default();
     let (mut data, mut measured) = (unknown, health.clone());
     (data.repair_seconds_left, data.usable_free_bytes) = (Some(1), Some(1));
     measured.data = Some(data);
-    shapes.answer("DataHealth", &data, &unknown);
-    shapes.answer("ClusterHealth", &measured, &health);
+    shapes.response("DataHealth", &data, &unknown);
+    shapes.response("ClusterHealth", &measured, &health);
     let cause = ringmaster::protocol::safe_mode::SafeModeCause::default();
-    shapes.answer("SafeModeCause", &cause, &cause);
+    shapes.response("SafeModeCause", &cause, &cause);
     let mut safe_mode = ringmaster::protocol::safe_mode::SafeMode::default();
     safe_mode.causes.push(cause);
-    shapes.answer("SafeMode", &safe_mode, &safe_mode);
+    shapes.response("SafeMode", &safe_mode, &safe_mode);
     let failure = admin::ScrubFailure { server_id: 1, reason: text() };
-    shapes.answer("ScrubFailure", &failure, &failure);
+    shapes.response("ScrubFailure", &failure, &failure);
     let scrubbing = admin::Scrubbing { started: vec![1], failed: vec![failure] };
-    shapes.answer("Scrubbing", &scrubbing, &admin::Scrubbing::default());
+    shapes.response("Scrubbing", &scrubbing, &admin::Scrubbing::default());
     let plan = admin::RingPlan {
         unreadable: 1,
         unreadable_bytes: 1,
@@ -195,7 +195,7 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         files: vec![api::FileAtRisk { file_id: 1, copies: 0, owner: Some(text()), path: Some(text()) }],
         next_cursor: Some(text()),
     };
-    shapes.answer("RingPlan", &plan, &admin::RingPlan::default());
+    shapes.response("RingPlan", &plan, &admin::RingPlan::default());
     let token = ringmaster::protocol::join::JoinToken {
         authority: ringmaster::domain::PublicKey([1; 32]),
         id: ringmaster::domain::TokenId(2),
@@ -203,11 +203,11 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         replaces: None,
     };
     let secret = ringmaster::protocol::secret::ClusterSecret::from_bytes([4; 32]);
-    let made = admin::JoinTokenMade { token: token.sign(&secret), expires_at: time() };
-    shapes.answer("JoinTokenMade", &made, &made);
+    let created = admin::JoinTokenMade { token: token.sign(&secret), expires_at: time() };
+    shapes.response("JoinTokenMade", &created, &created);
     let member = admin::AddMember { node_id: 1, url: text(), peer: text() };
     let members = admin::Members { free_id: 2, members: vec![member] };
-    shapes.answer("Members", &members, &members);
+    shapes.response("Members", &members, &members);
     let progress = |number| admin::MemberProgress {
         node_id: 4,
         stage: admin::MemberStage::CatchingUp,
@@ -216,13 +216,13 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         snapshot_sent: number,
         snapshot_bytes: number,
     };
-    shapes.answer("MemberProgress", &progress(Some(1)), &progress(None));
-    shapes.words::<admin::MemberStage>("MemberStage");
+    shapes.response("MemberProgress", &progress(Some(1)), &progress(None));
+    shapes.variants::<admin::MemberStage>("MemberStage");
     let mut checked = admin::NodeCheck::default();
     (checked.digest, checked.rows) = (Some(text()), Some(1));
-    shapes.answer("NodeCheck", &checked, &admin::NodeCheck::default());
-    shapes.answer("ReplicaCheck", &admin::ReplicaCheck::new(Some(1), vec![checked]), &admin::ReplicaCheck::default());
-    let came = restore::Came {
+    shapes.response("NodeCheck", &checked, &admin::NodeCheck::default());
+    shapes.response("ReplicaCheck", &admin::ReplicaCheck::new(Some(1), vec![checked]), &admin::ReplicaCheck::default());
+    let counts = restore::Came {
         entries: 1,
         users: 1,
         grants: 1,
@@ -235,7 +235,7 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         groups: 1,
     };
     let status = |backup: Option<String>| restore::Status {
-        came: backup.as_ref().map(|_| came),
+        came: backup.as_ref().map(|_| counts),
         state: restore::State::New,
         backup,
         cluster_id: text(),
@@ -243,6 +243,10 @@ fn of_admins(shapes: &mut Shapes<'_>) {
         schema_version: 1,
         data_key: Some(restore::DataKey { secret: "00".repeat(8), sealed: "AAAA".to_owned() }),
     };
-    shapes.answer("RestoreStatus", &status(Some("00".repeat(32))), &restore::Status { data_key: None, ..status(None) });
-    shapes.words::<restore::State>("RestoreState");
+    shapes.response(
+        "RestoreStatus",
+        &status(Some("00".repeat(32))),
+        &restore::Status { data_key: None, ..status(None) },
+    );
+    shapes.variants::<restore::State>("RestoreState");
 }

@@ -16,12 +16,12 @@ fn halves(width: u32, height: u32) -> RgbImage {
 }
 
 fn rendered(source: &[u8]) -> (&'static str, DynamicImage) {
-    let thumbnail = Renderer::default().render(source).expect("a thumbnail");
+    let thumbnail = ThumbnailRenderer::default().render(source).expect("a thumbnail");
     (thumbnail.media_type, image::load_from_memory(&thumbnail.bytes).expect("a valid image"))
 }
 
-fn refusal(source: &[u8]) -> Option<Refusal> {
-    Renderer::default().render(source).err()
+fn refusal(source: &[u8]) -> Option<ThumbnailError> {
+    ThumbnailRenderer::default().render(source).err()
 }
 
 fn chunk(name: &[u8], payload: &[u8]) -> Vec<u8> {
@@ -54,7 +54,7 @@ fn applies_the_exif_orientation_and_drops_the_metadata() {
     let (_, image) = rendered(&source);
     assert_eq!(image.dimensions(), (32, 64));
     assert!(image.get_pixel(16, 4)[0] > 200 && image.get_pixel(16, 60)[0] < 50);
-    let bytes = Renderer::default().render(&source).expect("a thumbnail").bytes;
+    let bytes = ThumbnailRenderer::default().render(&source).expect("a thumbnail").bytes;
     assert!(!bytes.windows(4).any(|window| window == b"Exif"));
 }
 
@@ -64,7 +64,7 @@ fn refuses_small_files_that_declare_huge_images() {
     let frame = jpeg.windows(2).position(|marker| marker == [0xff, 0xc0]).expect("a frame header");
     for (height, width) in [(65_000_u16, 65_000_u16), (7_300, 7_300), (1, 30_001)] {
         jpeg[frame + 5..frame + 9].copy_from_slice(&[height.to_be_bytes(), width.to_be_bytes()].concat());
-        assert_eq!(refusal(&jpeg), Some(Refusal::TooLarge), "{width} x {height}");
+        assert_eq!(refusal(&jpeg), Some(ThumbnailError::TooLarge), "{width} x {height}");
     }
 
     let gif = |canvas: u16, frame: u16| {
@@ -73,8 +73,8 @@ fn refuses_small_files_that_declare_huge_images() {
     };
     assert_eq!(refusal(&gif(1, 1)), None);
     // 49 million pixels are allowed, but not at four bytes each.
-    assert_eq!(refusal(&gif(7_000, 1)), Some(Refusal::TooLarge));
-    assert_eq!(refusal(&gif(1, 20_000)), Some(Refusal::TooLarge));
+    assert_eq!(refusal(&gif(7_000, 1)), Some(ThumbnailError::TooLarge));
+    assert_eq!(refusal(&gif(1, 20_000)), Some(ThumbnailError::TooLarge));
 }
 
 #[test]
@@ -91,16 +91,16 @@ fn checks_webp_chunks_before_decoding() {
     ] {
         assert_eq!(webp_is_consistent(&webp(&chunks), (1, 1)), is_consistent, "{chunks:?}");
     }
-    assert_eq!(refusal(&webp(&frame(16_383))), Some(Refusal::Corrupt));
+    assert_eq!(refusal(&webp(&frame(16_383))), Some(ThumbnailError::Corrupt));
 }
 
 #[test]
 fn refuses_other_and_damaged_files() {
     for other in [&b""[..], b"<svg xmlns='http://www.w3.org/2000/svg'/>", b"BM a bitmap", b"II*\0 a TIFF"] {
-        assert_eq!(refusal(other), Some(Refusal::Unsupported));
+        assert_eq!(refusal(other), Some(ThumbnailError::Unsupported));
     }
     for format in FORMATS {
         let valid = encoded(halves(16, 16), format);
-        assert_eq!(refusal(&valid[..24]), Some(Refusal::Corrupt), "{format:?}");
+        assert_eq!(refusal(&valid[..24]), Some(ThumbnailError::Corrupt), "{format:?}");
     }
 }

@@ -35,27 +35,27 @@ impl File {
     }
 
     /// Returns whether anything changed.
-    fn pass(&mut self, mode: Mode<'_>) -> bool {
+    fn pass(&mut self, mode: CompactionMode<'_>) -> bool {
         let (mut offset, before) = (0, self.rewritten);
         loop {
             offset = match plan(&self.after(offset).take(WINDOW).collect::<Vec<_>>(), mode, 16 * MIB) {
-                Plan::Rewrite(Range { start, end }) => {
+                CompactionPlan::Rewrite(Range { start, end }) => {
                     assert!((1..=16 * MIB).contains(&(end - start)));
                     self.write(start, end - start);
                     self.rewritten += end - start;
                     end
                 }
-                Plan::Skip(next) => next,
-                Plan::End => return self.rewritten > before,
+                CompactionPlan::Skip(next) => next,
+                CompactionPlan::End => return self.rewritten > before,
             };
         }
     }
 
     fn settle(&mut self) {
         for _ in 0..5 {
-            let mut sources = SourceUse::default();
+            let mut sources = SourceUsage::default();
             self.after(0).for_each(|slice| sources.add(&slice, self.sizes[slice.content_id.0 as usize], usize::MAX));
-            if !self.pass(Mode::Idle(&sources)) {
+            if !self.pass(CompactionMode::Idle(&sources)) {
                 return;
             }
         }
@@ -75,7 +75,7 @@ fn appends_to_a_busy_file_are_rewritten_once() {
     for at in 0..100_000 {
         file.write(at * 4 * KIB, 4 * KIB);
         if at % 1500 == 0 {
-            file.pass(Mode::Busy);
+            file.pass(CompactionMode::Busy);
             assert!(file.slices.len() < 1200);
         }
     }
@@ -89,13 +89,13 @@ fn random_overwrites_of_a_large_file_have_a_bounded_cost() {
     // As dense as 100,000 overwrites of 10 GiB.
     let size = 1 << 29;
     for idle_every in [5000, 1000, 250, 20] {
-        let (mut file, mut dice) = (File::default(), 1_u64);
+        let (mut file, mut random) = (File::default(), 1_u64);
         file.write(0, size);
         for count in 1..=5000 {
-            dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            file.write((dice >> 24) % (size / 4096) * 4096, 4096);
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            file.write((random >> 24) % (size / 4096) * 4096, 4096);
             if count % idle_every == 0 {
-                file.pass(Mode::Busy);
+                file.pass(CompactionMode::Busy);
                 file.settle();
             }
         }
@@ -116,7 +116,7 @@ fn a_source_is_rewritten_only_when_less_than_half_is_used() {
     file.settle();
     assert_eq!(file.rewritten, 0);
     file.punch(&(49 * MIB..100 * MIB));
-    assert!(!file.pass(Mode::Busy));
+    assert!(!file.pass(CompactionMode::Busy));
     file.settle();
     assert_eq!((file.rewritten, file.stored()), (49 * MIB, 49 * MIB));
 }
@@ -126,7 +126,7 @@ fn only_small_holes_are_filled() {
     for (hole, slices) in [(SMALL_HOLE, 4), (SMALL_HOLE + 1, 3000)] {
         let mut file = File::default();
         (0..3000).for_each(|at| file.write(at * (hole + 4 * KIB), 4 * KIB));
-        file.pass(Mode::Busy);
+        file.pass(CompactionMode::Busy);
         file.settle();
         assert_eq!(file.slices.len(), slices);
     }
@@ -135,7 +135,7 @@ fn only_small_holes_are_filled() {
 #[test]
 fn a_source_that_was_not_counted_in_full_is_not_wasteful() {
     let slice = Slice { offset: 0, length: 4, content_id: ContentId(1), from: 0 };
-    let mut sources = SourceUse::default();
+    let mut sources = SourceUsage::default();
     sources.add(&slice, 10, 0);
     sources.add(&slice, 10, 100);
     assert!(!sources.is_wasteful(&slice));

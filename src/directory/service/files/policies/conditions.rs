@@ -2,18 +2,18 @@
 
 use std::net::IpAddr;
 
-use super::json::{Json, Parsed};
-use ringmaster_domain::iam::{KeyType, Syntax, compile_pattern, condition_key};
-use ringmaster_domain::rows::{Comparison, ConditionTest, IpNetwork, Pattern, PolicyCondition};
+use super::json::{PolicyJsonValue, PolicyParseResult};
+use ringmaster_domain::iam::{ConditionKeyType, PatternSyntax, compile_pattern, condition_key};
+use ringmaster_domain::rows::{ConditionTest, IpNetwork, PolicyComparison, PolicyCondition, PolicyPattern};
 use ringmaster_protocol::api::parse_time;
 
-pub(super) fn pattern(text: &str, syntax: Syntax) -> Parsed<Pattern> {
+pub(super) fn pattern(text: &str, syntax: PatternSyntax) -> PolicyParseResult<PolicyPattern> {
     compile_pattern(text, syntax)
         .ok_or_else(|| format!("{text:?} has an unsupported variable: use ${{aws:username}} or ${{aws:userid}}"))
 }
 
 /// `variables` is whether the policy's version has them.
-pub(super) fn compile(block: Json, variables: bool) -> Parsed<Vec<PolicyCondition>> {
+pub(super) fn compile(block: PolicyJsonValue, variables: bool) -> PolicyParseResult<Vec<PolicyCondition>> {
     let mut conditions = Vec::new();
     for (operator, keys) in block.object("Condition")? {
         let keys = keys.object(&operator)?;
@@ -27,10 +27,10 @@ pub(super) fn compile(block: Json, variables: bool) -> Parsed<Vec<PolicyConditio
     Ok(conditions)
 }
 
-fn condition(operator: &str, key: &str, values: &[String], variables: bool) -> Parsed<PolicyCondition> {
+fn condition(operator: &str, key: &str, values: &[String], variables: bool) -> PolicyParseResult<PolicyCondition> {
     let (name, key_type) = condition_key(key).ok_or_else(|| format!("the condition key {key:?} is not supported"))?;
     if operator == "Null" {
-        let wanted = values.iter().map(|value| boolean(value)).collect::<Parsed<Vec<bool>>>()?;
+        let wanted = values.iter().map(|value| boolean(value)).collect::<PolicyParseResult<Vec<bool>>>()?;
         let (negated, if_absent) = (!wanted.contains(&false), wanted.contains(&true));
         return Ok(PolicyCondition { key: name, test: ConditionTest::Present, negated, for_all: false, if_absent });
     }
@@ -50,19 +50,25 @@ fn condition(operator: &str, key: &str, values: &[String], variables: bool) -> P
 }
 
 /// `None` if the operator is unknown or does not apply to keys of this type.
-fn test(operator: &str, key_type: KeyType, values: &[String], variables: bool) -> Parsed<Option<ConditionTest>> {
-    let patterns = |wildcards, fold: fn(&str) -> String| -> Parsed<Vec<Pattern>> {
-        values.iter().map(|value| pattern(&fold(value), Syntax { wildcards, variables })).collect()
+fn test(
+    operator: &str,
+    key_type: ConditionKeyType,
+    values: &[String],
+    variables: bool,
+) -> PolicyParseResult<Option<ConditionTest>> {
+    let patterns = |wildcards, fold: fn(&str) -> String| -> PolicyParseResult<Vec<PolicyPattern>> {
+        values.iter().map(|value| pattern(&fold(value), PatternSyntax { wildcards, variables })).collect()
     };
-    let numbers = |relation: &str, read: fn(&str) -> Parsed<u64>| -> Parsed<Option<ConditionTest>> {
-        let Some(comparison) = comparison(relation) else { return Ok(None) };
-        let bounds = values.iter().map(|value| read(value)).collect::<Parsed<_>>()?;
-        Ok(Some(ConditionTest::Number { comparison, bounds }))
-    };
+    let numbers =
+        |relation: &str, read: fn(&str) -> PolicyParseResult<u64>| -> PolicyParseResult<Option<ConditionTest>> {
+            let Some(comparison) = comparison(relation) else { return Ok(None) };
+            let bounds = values.iter().map(|value| read(value)).collect::<PolicyParseResult<_>>()?;
+            Ok(Some(ConditionTest::Number { comparison, bounds }))
+        };
     match (operator.strip_prefix("Numeric"), operator.strip_prefix("Date"), key_type) {
-        (Some(relation), _, KeyType::Number | KeyType::Date) => return numbers(relation, number),
-        (_, Some(relation), KeyType::Date) => return numbers(relation, date),
-        (_, _, KeyType::Date) => return Ok(None),
+        (Some(relation), _, ConditionKeyType::Number | ConditionKeyType::Date) => return numbers(relation, number),
+        (_, Some(relation), ConditionKeyType::Date) => return numbers(relation, date),
+        (_, _, ConditionKeyType::Date) => return Ok(None),
         _ => {}
     }
     Ok(Some(match operator {
@@ -71,44 +77,44 @@ fn test(operator: &str, key_type: KeyType, values: &[String], variables: bool) -
         "StringEqualsIgnoreCase" | "StringNotEqualsIgnoreCase" => {
             ConditionTest::TextIgnoringCase { patterns: patterns(false, str::to_ascii_lowercase)? }
         }
-        "Bool" if key_type == KeyType::Text => {
+        "Bool" if key_type == ConditionKeyType::Text => {
             values.iter().try_for_each(|value| boolean(value).map(drop))?;
             ConditionTest::TextIgnoringCase { patterns: patterns(false, str::to_ascii_lowercase)? }
         }
-        "IpAddress" | "NotIpAddress" if key_type == KeyType::Address => {
-            ConditionTest::Address { networks: values.iter().map(|value| network(value)).collect::<Parsed<_>>()? }
-        }
+        "IpAddress" | "NotIpAddress" if key_type == ConditionKeyType::Address => ConditionTest::Address {
+            networks: values.iter().map(|value| network(value)).collect::<PolicyParseResult<_>>()?,
+        },
         _ => return Ok(None),
     }))
 }
 
-fn comparison(relation: &str) -> Option<Comparison> {
+fn comparison(relation: &str) -> Option<PolicyComparison> {
     Some(match relation {
-        "Equals" | "NotEquals" => Comparison::Equal,
-        "LessThan" => Comparison::Less,
-        "LessThanEquals" => Comparison::LessOrEqual,
-        "GreaterThan" => Comparison::Greater,
-        "GreaterThanEquals" => Comparison::GreaterOrEqual,
+        "Equals" | "NotEquals" => PolicyComparison::Equal,
+        "LessThan" => PolicyComparison::Less,
+        "LessThanEquals" => PolicyComparison::LessOrEqual,
+        "GreaterThan" => PolicyComparison::Greater,
+        "GreaterThanEquals" => PolicyComparison::GreaterOrEqual,
         _ => return None,
     })
 }
 
-fn boolean(text: &str) -> Parsed<bool> {
+fn boolean(text: &str) -> PolicyParseResult<bool> {
     text.to_ascii_lowercase().parse().map_err(|_| format!("{text:?} must be true or false"))
 }
 
-fn number(text: &str) -> Parsed<u64> {
+fn number(text: &str) -> PolicyParseResult<u64> {
     text.parse().map_err(|_| format!("{text:?} must be a whole number that is not negative"))
 }
 
 /// Seconds since the Unix epoch.
-fn date(text: &str) -> Parsed<u64> {
+fn date(text: &str) -> PolicyParseResult<u64> {
     let time = || parse_time(text).or_else(|| parse_time(&format!("{text}T00:00:00Z")));
     let seconds = text.parse().ok().or_else(|| time().map(|time| time.0 / 1000));
     seconds.ok_or_else(|| format!("{text:?} must be a date such as 2030-01-31T12:00:00Z"))
 }
 
-fn network(text: &str) -> Parsed<IpNetwork> {
+fn network(text: &str) -> PolicyParseResult<IpNetwork> {
     let invalid = || format!("{text:?} must be an IP address or a network such as 192.0.2.0/24");
     let (address, prefix) = text.split_once('/').map_or((text, None), |(address, prefix)| (address, Some(prefix)));
     let (address, bits) = match address.parse().map_err(|_| invalid())? {

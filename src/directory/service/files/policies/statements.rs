@@ -1,34 +1,34 @@
 //! Compiles a policy document. An element that is not understood is an error, because ignoring it could widen access.
 
 use super::conditions::{self, pattern};
-use super::json::{Json, Members, Parsed};
-use ringmaster_domain::iam::{self, Action, MAX_POLICY_BYTES, Syntax};
+use super::json::{JsonMembers, PolicyJsonValue, PolicyParseResult};
+use ringmaster_domain::iam::{self, Action, MAX_POLICY_BYTES, PatternSyntax};
 use ringmaster_domain::query::{Principal, PrincipalRef};
-use ringmaster_domain::rows::{BucketPolicy, Effect, Pattern, PatternPart, Statement};
+use ringmaster_domain::rows::{BucketPolicy, PatternPart, PolicyEffect, PolicyPattern, PolicyStatement};
 
 /// Bounds the rows that one policy makes a node look up.
 const MAX_PRINCIPALS: usize = 500;
 
 /// A policy whose principals are not yet resolved to ids.
-pub(super) struct Draft {
+pub(super) struct UnresolvedPolicy {
     policy: BucketPolicy,
     /// The principals, each with the index of its statement.
-    named: Vec<(usize, Named)>,
+    named: Vec<(usize, NamedPrincipal)>,
 }
 
-struct Named {
+struct NamedPrincipal {
     text: String,
     reference: PrincipalRef,
     /// `None` if the text may stand for a user or a group.
     is_group: Option<bool>,
 }
 
-impl Draft {
-    pub(super) fn parse(bucket: &str, text: String) -> Parsed<Self> {
+impl UnresolvedPolicy {
+    pub(super) fn parse(bucket: &str, text: String) -> PolicyParseResult<Self> {
         if text.len() > MAX_POLICY_BYTES {
             return Err(format!("a policy may have at most {MAX_POLICY_BYTES} bytes: shorten it"));
         }
-        let mut members = Json::parse(&text)?.object("the policy")?;
+        let mut members = PolicyJsonValue::parse(&text)?.object("the policy")?;
         let variables = match optional_text(&mut members, "Version")?.as_deref() {
             Some("2012-10-17") => true,
             Some("2008-10-17") | None => false,
@@ -55,7 +55,7 @@ impl Draft {
     }
 
     /// `found` is the result of looking up [`Self::principals`].
-    pub(super) fn resolve(mut self, found: Vec<Option<Principal>>) -> Parsed<BucketPolicy> {
+    pub(super) fn resolve(mut self, found: Vec<Option<Principal>>) -> PolicyParseResult<BucketPolicy> {
         for ((index, named), found) in self.named.into_iter().zip(found) {
             let principal = found.filter(|found| named.is_group.is_none_or(|is_group| is_group == found.is_group));
             let principal = principal.ok_or_else(|| format!("the principal {:?} does not exist", named.text))?;
@@ -64,12 +64,12 @@ impl Draft {
         iam::exceeded_limit(&self.policy).map_or(Ok(self.policy), Err)
     }
 
-    fn add(&mut self, statement: Json, variables: bool) -> Parsed<()> {
+    fn add(&mut self, statement: PolicyJsonValue, variables: bool) -> PolicyParseResult<()> {
         let mut members = statement.object("the statement")?;
         optional_text(&mut members, "Sid")?;
         let effect = match optional_text(&mut members, "Effect")?.as_deref() {
-            Some("Allow") => Effect::Allow,
-            Some("Deny") => Effect::Deny,
+            Some("Allow") => PolicyEffect::Allow,
+            Some("Deny") => PolicyEffect::Deny,
             _ => return Err("Effect must be Allow or Deny".to_owned()),
         };
         let (principals, not_principals) = either(&mut members, "Principal")?;
@@ -86,14 +86,14 @@ impl Draft {
             }
         }
         let resource = |text: &String| resource(text, &self.policy.bucket, variables);
-        let statement = Statement {
+        let statement = PolicyStatement {
             effect,
             everybody,
             principals: Vec::new(),
             not_principals,
-            actions: actions.texts("Action")?.iter().map(|text| action(text)).collect::<Parsed<_>>()?,
+            actions: actions.texts("Action")?.iter().map(|text| action(text)).collect::<PolicyParseResult<_>>()?,
             not_actions,
-            resources: resources.texts("Resource")?.iter().map(resource).collect::<Parsed<_>>()?,
+            resources: resources.texts("Resource")?.iter().map(resource).collect::<PolicyParseResult<_>>()?,
             not_resources,
             conditions: conditions.unwrap_or_default(),
         };
@@ -103,10 +103,10 @@ impl Draft {
     }
 }
 
-/// Refuses a `Deny` with an action that applies to none of its resources, because it would protect nothing. Such an `Allow` is
-/// harmless, and other servers accept it.
-fn check_denial(statement: &Statement, bucket: &str) -> Parsed<()> {
-    if statement.effect != Effect::Deny || statement.not_actions || statement.not_resources {
+/// Refuses a `Deny` with an action that applies to none of its resources, because it would protect nothing. Such an
+/// `Allow` is harmless, and other servers accept it.
+fn check_denial(statement: &PolicyStatement, bucket: &str) -> PolicyParseResult<()> {
+    if statement.effect != PolicyEffect::Deny || statement.not_actions || statement.not_resources {
         return Ok(());
     }
     let has_bucket = statement.resources.iter().any(|resource| iam::may_match_bucket(resource, bucket));
@@ -131,12 +131,12 @@ fn check_denial(statement: &Statement, bucket: &str) -> Parsed<()> {
     Ok(())
 }
 
-fn optional_text(members: &mut Members, name: &str) -> Parsed<Option<String>> {
+fn optional_text(members: &mut JsonMembers, name: &str) -> PolicyParseResult<Option<String>> {
     members.remove(name).map(|value| value.text(name)).transpose()
 }
 
 /// Takes an element or its `Not` form, and reports whether it was the latter.
-fn either(members: &mut Members, name: &str) -> Parsed<(Json, bool)> {
+fn either(members: &mut JsonMembers, name: &str) -> PolicyParseResult<(PolicyJsonValue, bool)> {
     match (members.remove(name), members.remove(&format!("Not{name}"))) {
         (Some(value), None) => Ok((value, false)),
         (None, Some(value)) => Ok((value, true)),
@@ -144,14 +144,14 @@ fn either(members: &mut Members, name: &str) -> Parsed<(Json, bool)> {
     }
 }
 
-fn refuse_rest(members: &Members) -> Parsed<()> {
+fn refuse_rest(members: &JsonMembers) -> PolicyParseResult<()> {
     members.keys().next().map_or(Ok(()), |name| Err(format!("the element {name:?} is not supported")))
 }
 
-fn principal_texts(element: Json) -> Parsed<Vec<String>> {
+fn principal_texts(element: PolicyJsonValue) -> PolicyParseResult<Vec<String>> {
     match element {
-        Json::Text(text) if text == "*" => Ok(vec![text]),
-        Json::Object(mut members) if !members.is_empty() => {
+        PolicyJsonValue::Text(text) if text == "*" => Ok(vec![text]),
+        PolicyJsonValue::Object(mut members) if !members.is_empty() => {
             let mut texts = Vec::new();
             for kind in ["AWS", "CanonicalUser"] {
                 texts.extend(members.remove(kind).map_or(Ok(Vec::new()), |list| list.texts(kind))?);
@@ -163,7 +163,7 @@ fn principal_texts(element: Json) -> Parsed<Vec<String>> {
 }
 
 /// Every user is an account of their own, so the account in the ARN of a user or group carries no information.
-fn principal(text: String) -> Parsed<Named> {
+fn principal(text: String) -> PolicyParseResult<NamedPrincipal> {
     let (reference, is_group) = match text.strip_prefix("arn:aws:iam::").and_then(|rest| rest.split_once(':')) {
         None => (PrincipalRef::parse(&text), None),
         Some((account, "root")) => (PrincipalRef::parse(account), Some(false)),
@@ -172,21 +172,22 @@ fn principal(text: String) -> Parsed<Named> {
             _ => return Err(format!("the principal {text:?} must end in user/NAME, group/NAME or root")),
         },
     };
-    Ok(Named { text, reference, is_group })
+    Ok(NamedPrincipal { text, reference, is_group })
 }
 
-fn action(text: &str) -> Parsed<Pattern> {
+fn action(text: &str) -> PolicyParseResult<PolicyPattern> {
     let lower = text.to_ascii_lowercase();
     let name = if text == "*" { Some(text) } else { lower.strip_prefix("s3:") };
-    let compiled = name.and_then(|name| iam::compile_pattern(name, Syntax { wildcards: true, variables: false }));
+    let compiled =
+        name.and_then(|name| iam::compile_pattern(name, PatternSyntax { wildcards: true, variables: false }));
     compiled.filter(iam::names_an_action).ok_or_else(|| format!("the action {text:?} is unknown"))
 }
 
-fn resource(text: &str, bucket: &str, variables: bool) -> Parsed<Pattern> {
+fn resource(text: &str, bucket: &str, variables: bool) -> PolicyParseResult<PolicyPattern> {
     let invalid =
         || format!("the resource {text:?} must be arn:aws:s3:::{bucket} or start with arn:aws:s3:::{bucket}/");
     let path = if text == "*" { text } else { text.strip_prefix("arn:aws:s3:::").ok_or_else(invalid)? };
-    let syntax = Syntax { wildcards: true, variables };
+    let syntax = PatternSyntax { wildcards: true, variables };
     let named_bucket = pattern(path.split_once('/').map_or(path, |(named, _)| named), syntax)?;
     if iam::may_match_bucket(&named_bucket, bucket) { pattern(path, syntax) } else { Err(invalid()) }
 }

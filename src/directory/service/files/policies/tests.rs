@@ -2,24 +2,26 @@
 
 use serde_json::{Value, json};
 
-use super::statements::Draft;
+use super::statements::UnresolvedPolicy;
 use ringmaster_domain::attributes::NamedText;
-use ringmaster_domain::iam::Decision::{Allowed, Denied, Unstated};
-use ringmaster_domain::iam::{self, Action, Context, Decision, MAX_POLICY_BYTES, Request, Requester, Target};
+use ringmaster_domain::iam::IamDecision::{Allowed, Denied, Unstated};
+use ringmaster_domain::iam::{
+    self, Action, ConditionContext, IamDecision, IamRequest, IamRequester, IamTarget, MAX_POLICY_BYTES,
+};
 use ringmaster_domain::query::{Principal, PrincipalRef};
 use ringmaster_domain::rows::{BucketPolicy, PublicAccessBlock};
 use ringmaster_domain::{GroupId, UserId, WallTime};
 
-const OWNER: Option<Requester<'static>> = Some(Requester { user: UserId(1), name: "owner", groups: &[] });
-const ADA: Option<Requester<'static>> = Some(Requester { user: UserId(2), name: "ada", groups: &[] });
-const BOB: Option<Requester<'static>> = Some(Requester { user: UserId(3), name: "bob", groups: &[GroupId(4)] });
+const OWNER: Option<IamRequester<'static>> = Some(IamRequester { user: UserId(1), name: "owner", groups: &[] });
+const ADA: Option<IamRequester<'static>> = Some(IamRequester { user: UserId(2), name: "ada", groups: &[] });
+const BOB: Option<IamRequester<'static>> = Some(IamRequester { user: UserId(3), name: "bob", groups: &[GroupId(4)] });
 /// 2030-01-01T00:00:00Z.
 const NOW: WallTime = WallTime(1_893_456_000_000);
 
 fn compile_text(text: String) -> Result<BucketPolicy, String> {
     let known = [(1, "owner"), (2, "ada"), (3, "bob"), (4, "team")];
     let known = known.map(|(id, name)| Principal { id: UserId(id), name: name.to_owned(), is_group: id == 4 });
-    let draft = Draft::parse("site", text)?;
+    let draft = UnresolvedPolicy::parse("site", text)?;
     let find = |wanted: PrincipalRef| {
         let is_it = |it: &&Principal| [PrincipalRef::Id(it.id), PrincipalRef::Name(it.name.clone())].contains(&wanted);
         known.iter().find(is_it).cloned()
@@ -45,22 +47,27 @@ fn policy(statements: &[Value]) -> BucketPolicy {
     compile(statements).expect("the policy is valid")
 }
 
-fn decide(policy: &BucketPolicy, request: &Request<'_>, block: PublicAccessBlock) -> Decision {
+fn decide(policy: &BucketPolicy, request: &IamRequest<'_>, block: PublicAccessBlock) -> IamDecision {
     let (owner, policy) = (UserId(1), Some(policy));
     let object_tags = &[NamedText { name: "Class".to_owned(), value: "open".to_owned() }];
     iam::evaluate(
         request,
-        &Target { owner, policy, bucket_acl: None, ownership: None, block, object_acl: None, object_tags },
+        &IamTarget { owner, policy, bucket_acl: None, ownership: None, block, object_acl: None, object_tags },
     )
 }
 
-fn ask(policy: &BucketPolicy, requester: Option<Requester<'_>>, action: Action, key: Option<&str>) -> Decision {
-    let request = Request { requester, action, key, context: &Context::default(), now: NOW };
+fn decide_action(
+    policy: &BucketPolicy,
+    requester: Option<IamRequester<'_>>,
+    action: Action,
+    key: Option<&str>,
+) -> IamDecision {
+    let request = IamRequest { requester, action, key, context: &ConditionContext::default(), now: NOW };
     decide(policy, &request, PublicAccessBlock::default())
 }
 
-fn read_with(policy: &BucketPolicy, context: &Context) -> Decision {
-    let request = Request { requester: ADA, action: Action::GetObject, key: Some("a"), context, now: NOW };
+fn read_with(policy: &BucketPolicy, context: &ConditionContext) -> IamDecision {
+    let request = IamRequest { requester: ADA, action: Action::GetObject, key: Some("a"), context, now: NOW };
     decide(policy, &request, PublicAccessBlock::default())
 }
 
@@ -68,7 +75,7 @@ fn read_with(policy: &BucketPolicy, context: &Context) -> Decision {
 fn principals_are_users_groups_or_everybody() {
     let readers = |principal: Value| {
         let policy = policy(&[json!({"Principal": principal})]);
-        [None, ADA, BOB].map(|who| ask(&policy, who, Action::GetObject, Some("a")) == Allowed)
+        [None, ADA, BOB].map(|who| decide_action(&policy, who, Action::GetObject, Some("a")) == Allowed)
     };
     assert_eq!(readers(json!({"AWS": ["*"]})), [true, true, true]);
     for ada in ["ada", "2", "arn:aws:iam::2:root", "arn:aws:iam::ada:root", "arn:aws:iam:::user/ada"] {
@@ -82,12 +89,12 @@ fn principals_are_users_groups_or_everybody() {
 fn a_deny_wins_and_binds_the_owner_except_for_the_policy_itself() {
     let deny = json!({"Effect": "Deny", "Action": "s3:*", "Resource": "arn:aws:s3:::site/inner/*"});
     let partly = policy(&[json!({"Action": "*"}), deny]);
-    assert_eq!(ask(&partly, ADA, Action::PutObject, Some("outer")), Allowed);
-    assert_eq!(ask(&partly, ADA, Action::PutBucketPolicy, None), Denied);
-    assert_eq!(ask(&partly, OWNER, Action::GetObject, Some("inner/a")), Denied);
+    assert_eq!(decide_action(&partly, ADA, Action::PutObject, Some("outer")), Allowed);
+    assert_eq!(decide_action(&partly, ADA, Action::PutBucketPolicy, None), Denied);
+    assert_eq!(decide_action(&partly, OWNER, Action::GetObject, Some("inner/a")), Denied);
     let closed = policy(&[json!({"Effect": "Deny", "Action": "*"})]);
-    assert_eq!(ask(&closed, OWNER, Action::ListBucket, None), Denied);
-    assert_eq!(ask(&closed, OWNER, Action::DeleteBucketPolicy, None), Allowed);
+    assert_eq!(decide_action(&closed, OWNER, Action::ListBucket, None), Denied);
+    assert_eq!(decide_action(&closed, OWNER, Action::DeleteBucketPolicy, None), Allowed);
 }
 
 #[test]
@@ -96,20 +103,20 @@ fn not_elements_invert_their_lists() {
         "Effect": "Deny", "Principal": null, "Action": null, "Resource": null,
         "NotPrincipal": {"AWS": "ada"}, "NotAction": "S3:get*", "NotResource": "arn:aws:s3:::site/tmp/*",
     })]);
-    assert_eq!(ask(&policy, None, Action::PutObject, Some("a")), Denied);
-    assert_eq!(ask(&policy, ADA, Action::PutObject, Some("a")), Unstated);
-    assert_eq!(ask(&policy, BOB, Action::GetObject, Some("a")), Unstated);
-    assert_eq!(ask(&policy, BOB, Action::PutObject, Some("tmp/a")), Unstated);
+    assert_eq!(decide_action(&policy, None, Action::PutObject, Some("a")), Denied);
+    assert_eq!(decide_action(&policy, ADA, Action::PutObject, Some("a")), Unstated);
+    assert_eq!(decide_action(&policy, BOB, Action::GetObject, Some("a")), Unstated);
+    assert_eq!(decide_action(&policy, BOB, Action::PutObject, Some("tmp/a")), Unstated);
 }
 
 #[test]
 fn resources_tell_the_bucket_from_its_objects_and_take_variables() {
     let bucket = policy(&[json!({"Action": "s3:*", "Resource": "arn:aws:s3:::site"})]);
-    assert_eq!(ask(&bucket, None, Action::ListBucket, None), Allowed);
-    assert_eq!(ask(&bucket, None, Action::GetObject, Some("a")), Unstated);
+    assert_eq!(decide_action(&bucket, None, Action::ListBucket, None), Allowed);
+    assert_eq!(decide_action(&bucket, None, Action::GetObject, Some("a")), Unstated);
     let homes = policy(&[json!({"Resource": "arn:aws:s3:::site/${aws:username}/*"})]);
     assert_eq!(
-        [ADA, BOB, None].map(|who| ask(&homes, who, Action::GetObject, Some("ada/a"))),
+        [ADA, BOB, None].map(|who| decide_action(&homes, who, Action::GetObject, Some("ada/a"))),
         [Allowed, Unstated, Unstated]
     );
 }
@@ -150,7 +157,7 @@ fn conditions_follow_amazons_rules_for_present_and_absent_keys() {
         ("Null", "s3:x-amz-acl", json!(false), &["private"], true),
     ];
     for (operator, key, listed, sent, holds) in cases {
-        let mut context = Context::default();
+        let mut context = ConditionContext::default();
         sent.iter().for_each(|value| context.add(key, value));
         let policy = policy(&[json!({"Condition": {*operator: {*key: listed}}})]);
         assert_eq!(read_with(&policy, &context) == Allowed, *holds, "{operator} {key} {listed} {sent:?}");
@@ -159,12 +166,12 @@ fn conditions_follow_amazons_rules_for_present_and_absent_keys() {
 
 #[test]
 fn an_undecidable_condition_counts_against_the_request() {
-    let mut oversized = Context::default();
+    let mut oversized = ConditionContext::default();
     oversized.add("aws:Referer", &"é".repeat(50_000));
-    let mut repeated = Context::default();
+    let mut repeated = ConditionContext::default();
     repeated.add("aws:Referer", "é");
     repeated.add("aws:Referer", "a");
-    for context in [oversized, repeated, Context::without_connection()] {
+    for context in [oversized, repeated, ConditionContext::without_connection()] {
         for operator in ["StringLike", "StringNotLike"] {
             let condition = json!({operator: {"aws:Referer": "é*"}});
             assert_eq!(read_with(&policy(&[json!({"Condition": condition})]), &context), Unstated);
@@ -187,8 +194,13 @@ fn a_policy_is_public_unless_it_is_confined_to_fixed_users_or_networks() {
     assert!(!policy(&[json!({"Effect": "Deny"}), json!({"Principal": {"AWS": "team"}})]).is_public());
 
     let block = PublicAccessBlock { restrict_public_buckets: true, ..PublicAccessBlock::default() };
-    let request =
-        Request { requester: ADA, action: Action::GetObject, key: Some("a"), context: &Context::default(), now: NOW };
+    let request = IamRequest {
+        requester: ADA,
+        action: Action::GetObject,
+        key: Some("a"),
+        context: &ConditionContext::default(),
+        now: NOW,
+    };
     let named = || json!({"Principal": {"AWS": "ada"}});
     assert_eq!(decide(&policy(&[named()]), &request, block), Allowed);
     assert_eq!(decide(&policy(&[named(), json!({})]), &request, block), Unstated);

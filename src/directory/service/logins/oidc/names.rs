@@ -1,7 +1,8 @@
 //! Translates the identity provider's user and group names into names of this cluster.
 //!
 //! A username is only a label, because an account belongs to an issuer and a subject, so its translation may lose
-//! information. A group name grants access, so characters are never replaced in it: an operator maps such names explicitly.
+//! information. A group name grants access, so characters are never replaced in it: an operator maps such names
+//! explicitly.
 
 use ringmaster_config::GroupMapping;
 use ringmaster_platform::hashing::sha256;
@@ -73,8 +74,8 @@ pub(crate) fn with_suffix(name: &str, subject: &str) -> String {
 
 /// The local names of the claimed groups, which need not exist.
 ///
-/// A group in `map` is matched exactly, and no other claimed group can reach its target. Any other name is compared without
-/// ASCII case and without the slash that Keycloak puts before it.
+/// A group in `map` is matched exactly, and no other claimed group can reach its target. Any other name is compared
+/// without ASCII case and without the slash that Keycloak puts before it.
 pub(super) fn groups(claimed: &[&str], map: &[GroupMapping]) -> Vec<String> {
     let mapped = map.iter().filter(|entry| claimed.contains(&entry.provider.as_str())).map(|entry| entry.local.clone());
     let by_name = claimed

@@ -41,7 +41,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 #[derive(Clone, Default)]
-struct Modelled {
+struct ModelBucket {
     is_public: bool,
     has_cors: bool,
     has_tags: bool,
@@ -49,7 +49,7 @@ struct Modelled {
 }
 
 #[derive(Clone)]
-struct Name {
+struct ModelName {
     owner: UserId,
     is_in_use: bool,
     was_public: bool,
@@ -58,8 +58,8 @@ struct Name {
 
 #[derive(Clone, Default)]
 struct Model {
-    buckets: BTreeMap<(UserId, &'static str), Modelled>,
-    names: BTreeMap<&'static str, Name>,
+    buckets: BTreeMap<(UserId, &'static str), ModelBucket>,
+    names: BTreeMap<&'static str, ModelName>,
     is_blocked: bool,
 }
 
@@ -68,18 +68,18 @@ fn allow(is_allowed: bool) -> Option<()> {
 }
 
 impl Model {
-    fn published(&self, name: &str) -> Option<&Name> {
+    fn published(&self, name: &str) -> Option<&ModelName> {
         self.names.get(name).filter(|row| row.is_in_use)
     }
 
     fn owner_for(&self, user: Option<UserId>, name: &'static str) -> Option<UserId> {
         let own = user.filter(|user| self.buckets.contains_key(&(*user, name)));
-        let is_trusted = |row: &&Name| user.is_none_or(|user| row.owner == ADA || row.attached.contains(&user));
+        let is_trusted = |row: &&ModelName| user.is_none_or(|user| row.owner == ADA || row.attached.contains(&user));
         own.or_else(|| self.published(name).filter(is_trusted).map(|row| row.owner))
     }
 
     fn publish(&mut self, owner: UserId, name: &'static str) -> Option<()> {
-        let unused = Name { owner, is_in_use: false, was_public: false, attached: BTreeSet::new() };
+        let unused = ModelName { owner, is_in_use: false, was_public: false, attached: BTreeSet::new() };
         let row = self.names.entry(name).or_insert(unused);
         allow(row.owner == owner)?;
         row.is_in_use = true;
@@ -101,7 +101,7 @@ impl Model {
         match step {
             Step::Create { is_public } => {
                 allow(self.owner_for(Some(user), name).is_none())?;
-                self.buckets.insert((user, name), Modelled::default());
+                self.buckets.insert((user, name), ModelBucket::default());
                 if is_public {
                     return self.after(user, name, Step::Acl { is_public });
                 }
@@ -151,7 +151,7 @@ impl Model {
     }
 
     fn compare(&self, cluster: &Cluster) {
-        cluster.sound();
+        cluster.assert_consistent();
         for name in NAMES {
             for user in [None, Some(ADA), Some(BOB), Some(CYD)] {
                 assert_eq!(owner_for(cluster, user, name), self.owner_for(user, name), "{name} for {user:?}");
@@ -211,7 +211,7 @@ fn upgraded() -> (Cluster, Model) {
     cluster.must(command::Mkdir { user: BOB, at: at("x"), keeps_nothing: false }.into());
     cluster.must(share(BOB, "x", "cyd"));
     cluster.raise_to_second_schema();
-    model.buckets.insert((BOB, "x"), Modelled { shared_with: [CYD].into(), ..Modelled::default() });
+    model.buckets.insert((BOB, "x"), ModelBucket { shared_with: [CYD].into(), ..ModelBucket::default() });
     (cluster, model)
 }
 

@@ -1,20 +1,21 @@
 //! A restore brings back settings, names, delete markers and object locks.
 
 use ringmaster_domain::attributes::RetainUntil;
-use ringmaster_domain::rows::{Lifecycle, LifecycleCursor, LifecycleRule, ProgramKey, VersionId};
-use ringmaster_domain::terms::{Etag, Replace, RestoredRow};
+use ringmaster_domain::rows::{AccessKeyRow, Lifecycle, LifecycleCursor, LifecycleRule, VersionId};
+use ringmaster_domain::terms::{Etag, ReplaceConditions, RestoredRow};
 use ringmaster_domain::{Sha256, Store, WallTime, check, safe_mode};
 use ringmaster_types::record::Record as _;
 
 use super::*;
-use crate::cases::backup::{new_cluster, put, restore, rows_of, seal, stored};
+use crate::cases::backup::{new_cluster, new_content_for, put, restore, rows_of, seal};
 
 const BACKUP: Sha256 = Sha256([5; 32]);
 const YEAR: u64 = 365 * 24 * 60 * 60 * 1000;
 
-fn write(cluster: &mut Cluster, path: &str, attributes: Attributes) -> VersionId {
+fn write(cluster: &mut Cluster, path: &str, attributes: VersionAttributes) -> VersionId {
     let content = NewContent { attributes: attributes.kept(), ..cluster.content() };
-    let write = command::Write { replace: Some(Replace::default()), ..command::Write::new(ADA, at(path), content) };
+    let write =
+        command::Write { replace: Some(ReplaceConditions::default()), ..command::Write::new(ADA, at(path), content) };
     cluster.must(write.into());
     let stat = query::stat(&cluster.store, ADA, &file(path)).expect("no fault").expect("it was written");
     VersionId::Of(Etag { file_id: stat.file_id, version: stat.content.expect("it is a file").version })
@@ -33,10 +34,10 @@ fn delete_object(path: &str, version: Option<VersionId>) -> Command {
     .into()
 }
 
-fn retained(date: u64) -> Attributes {
-    Attributes {
+fn retained(date: u64) -> VersionAttributes {
+    VersionAttributes {
         retain_until: Some(RetainUntil::new(ObjectLockMode::Compliance, WallTime(date))),
-        ..Attributes::default()
+        ..VersionAttributes::default()
     }
 }
 
@@ -47,7 +48,7 @@ fn begin(old: &Cluster, now: u64) -> (Cluster, Vec<RestoredRow>) {
     new.now = now;
     let (rows, contents) = rows_of(&old.store);
     for row in &contents {
-        let content = stored(&mut new, &row.1);
+        let content = new_content_for(&mut new, &row.1);
         new.must(put(BACKUP, row, content));
     }
     (new, rows)
@@ -58,7 +59,7 @@ fn restored(old: &Cluster, now: u64) -> Cluster {
     new.must(restore(BACKUP, rows.clone(), old));
     new.must(restore(BACKUP, rows, old));
     new.must(seal(BACKUP, old));
-    new.sound();
+    new.assert_consistent();
     new
 }
 
@@ -128,8 +129,8 @@ fn locked_versions_stay_locked_and_markers_stay_markers() {
     old.must(create(ADA, "vault", vec![ENABLE, LOCK]));
     let hidden = write(&mut old, "vault/deep/a", retained(35 * YEAR));
     old.must(delete_object("vault/deep/a", None));
-    let held = write(&mut old, "vault/b", Attributes { legal_hold: Some(true), ..Attributes::default() });
-    let free = write(&mut old, "vault/b", Attributes::default());
+    let held = write(&mut old, "vault/b", VersionAttributes { legal_hold: Some(true), ..VersionAttributes::default() });
+    let free = write(&mut old, "vault/b", VersionAttributes::default());
     let current = write(&mut old, "vault/b", retained(35 * YEAR));
 
     // A year has passed by the wall clock, and cluster time has stood still meanwhile.
@@ -150,7 +151,7 @@ fn locked_versions_stay_locked_and_markers_stay_markers() {
         new.must(delete_object(path, Some(version)));
     }
     assert_eq!(refused(&mut new, delete_object("vault/b", Some(held))), RejectionKind::Forbidden);
-    new.sound();
+    new.assert_consistent();
 }
 
 #[test]
@@ -176,9 +177,9 @@ fn check_finds_a_stray_lifecycle_cursor_and_an_invalid_key() {
     let mut old = with_settings();
     make_key(&mut old, BOB, 1, None, true);
     let (key, value) = old.store.scan(Table::AccessKeys, &[], None, 1).expect("no fault").remove(0);
-    let row = ProgramKey::from_bytes(&value).expect("it is a key");
-    let imported = ProgramKey { imported_id: Some("other".to_owned()), ..row.clone() };
-    let read_only = ProgramKey { permission: Permission::Read, ..row };
+    let row = AccessKeyRow::from_bytes(&value).expect("it is a key");
+    let imported = AccessKeyRow { imported_id: Some("other".to_owned()), ..row.clone() };
+    let read_only = AccessKeyRow { permission: Permission::Read, ..row };
     let cursor = [&b"lifecycle.cursor."[..], &7_u64.to_be_bytes()].concat();
     for (table, key, value, invariant) in [
         (Table::Meta, &cursor, LifecycleCursor::default().to_bytes(), "lifecycle_cursors_have_their_rules"),

@@ -8,8 +8,10 @@ mod scan;
 use ringmaster_domain::query::{self, LifecycleTime};
 use ringmaster_domain::response::{Outcome, Stat};
 use ringmaster_domain::rows::{BucketChange, Lifecycle, LifecycleDay, LifecycleRule, Versioning};
-use ringmaster_domain::terms::Replace;
-use ringmaster_domain::{ClusterTime, Command, CommandResult, Overlay, Proposal, Stamped, WallTime, apply, command};
+use ringmaster_domain::terms::ReplaceConditions;
+use ringmaster_domain::{
+    ClusterTime, Command, CommandResult, Proposal, StampedProposal, StoreOverlay, WallTime, apply, command,
+};
 
 use crate::cases::cluster::{ADA, Cluster, at, file};
 
@@ -48,9 +50,9 @@ impl World {
         world
     }
 
-    fn stamped(&self, command: impl Into<Command>) -> Stamped {
+    fn stamped(&self, command: impl Into<Command>) -> StampedProposal {
         let proposal = Proposal::new(command.into());
-        Stamped { at: self.cluster.time(), wall: WallTime(self.wall), proposal }
+        StampedProposal { at: self.cluster.time(), wall: WallTime(self.wall), proposal }
     }
 
     fn run(&mut self, command: impl Into<Command>) -> CommandResult {
@@ -59,7 +61,7 @@ impl World {
     }
 
     fn rows_touched_by(&self, command: impl Into<Command>) -> usize {
-        let mut overlay = Overlay::new(&self.cluster.store);
+        let mut overlay = StoreOverlay::new(&self.cluster.store);
         apply(&mut overlay, 0, &self.stamped(command)).expect("no fault in memory").expect("the command is allowed");
         overlay.len()
     }
@@ -75,7 +77,8 @@ impl World {
 
     fn put(&mut self, key: &str) -> Stat {
         let write = command::Write::new(ADA, at(&format!("/b/{key}")), self.cluster.content());
-        match self.run(command::Write { replace: Some(Replace { precondition: None, lock: None }), ..write }) {
+        match self.run(command::Write { replace: Some(ReplaceConditions { precondition: None, lock: None }), ..write })
+        {
             Ok(Outcome::Stat(stat)) => *stat,
             other => panic!("a write was answered {other:?}"),
         }
@@ -124,7 +127,7 @@ impl World {
                 break;
             }
         }
-        self.cluster.sound();
+        self.cluster.assert_consistent();
         found
     }
 

@@ -2,7 +2,7 @@
 
 use ringmaster_domain::posix::ChildRef;
 use ringmaster_domain::rows::LifecycleRule;
-use ringmaster_domain::{PolicyAsked, Schema, WallTime, command, query};
+use ringmaster_domain::{PolicyUpdate, Schema, WallTime, command, query};
 
 use super::{DAY, World, expire, noncurrent};
 use crate::cases::cluster::{ADA, at, file};
@@ -10,7 +10,7 @@ use crate::cases::cluster::{ADA, at, file};
 impl World {
     fn at_schema(mut self, schema: Schema) -> Self {
         for to in Schema::SECOND.0..=schema.0 {
-            self.run(command::RaiseSchema { to: command::Raised(Schema(to)) }).expect("it is the next schema");
+            self.run(command::RaiseSchema { to: command::TargetSchema(Schema(to)) }).expect("it is the next schema");
         }
         self
     }
@@ -32,7 +32,7 @@ fn below_old(rule: LifecycleRule) -> [LifecycleRule; 1] {
 fn assert_age_restarts(arrive: impl Fn(&mut World)) {
     for schema in [Schema::SECOND, Schema::THIRD] {
         let mut world = World::new().at_schema(schema);
-        world.cluster.change_policy(PolicyAsked { trash_ms: Some(DAY), ..PolicyAsked::default() });
+        world.cluster.change_policy(PolicyUpdate { trash_ms: Some(DAY), ..PolicyUpdate::default() });
         world.rules(below_old(expire(30)));
         world.put("new/deep/file");
         world.wait(34 * DAY);

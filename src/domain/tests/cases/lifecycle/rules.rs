@@ -4,7 +4,7 @@ use ringmaster_domain::attributes::{NamedText, RetainUntil};
 use ringmaster_domain::command;
 use ringmaster_domain::rows::{BucketChange, Lifecycle, LifecycleRule, ObjectLockMode, ObjectLockSettings};
 use ringmaster_domain::terms::VersionChange;
-use ringmaster_domain::terms::{NewLock, PathRef, Purpose};
+use ringmaster_domain::terms::{NewLock, PathRef, UploadPurpose};
 use ringmaster_domain::{ContentId, Permission, RejectionKind, Sha256, WallTime, query};
 
 use super::{DAY, START, World, expire, noncurrent, rule};
@@ -133,7 +133,7 @@ fn object_lock_outlasts_the_rules() {
 }
 
 #[test]
-fn a_locked_file_is_skipped_and_does_not_hold_up_the_others() {
+fn locked_file_is_skipped_without_blocking_others() {
     let mut world = World::new();
     world.put("a");
     world.put("z");
@@ -168,7 +168,7 @@ fn only_old_multipart_uploads_into_the_bucket_are_aborted() {
     let uploads =
         [(ADA, at("/b/tmp/a")), (BOB, adas), (BOB, at("/b/tmp/own")), (ADA, at("/b/keep")), (ADA, at("/c/tmp/a"))];
     for (id, (user, at)) in (1000..).zip(uploads.clone()) {
-        let (upload_id, content_type, purpose) = (ContentId(id), String::new(), Purpose::write(at));
+        let (upload_id, content_type, purpose) = (ContentId(id), String::new(), UploadPurpose::write(at));
         let begin = command::BeginParts { user, upload_id, content_type, idle_ms: DAY, attributes: None, purpose };
         world.run(begin).expect("the upload can begin");
     }

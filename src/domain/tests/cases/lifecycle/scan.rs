@@ -6,7 +6,7 @@ use ringmaster_domain::safe_mode::SafeModeReason;
 use ringmaster_domain::{Rejection, RejectionKind, UserId, command};
 
 use super::{DAY, World, expire, noncurrent};
-use crate::cases::cluster::{ADA, BOB, Counted, file};
+use crate::cases::cluster::{ADA, BOB, CountingStore, file};
 
 fn preview(
     world: &World,
@@ -34,7 +34,7 @@ fn a_cluster_without_rules_reads_nothing_from_disk() {
     let mut world = World::versioned();
     world.put("a");
     world.wait(100 * DAY);
-    let store = Counted::new(&world.cluster.store);
+    let store = CountingStore::new(&world.cluster.store);
     assert_eq!(query::lifecycle_work(&store, world.time()), Ok(LifecycleWork::default()));
     assert_eq!(store.reads.get(), 0);
 }
@@ -66,7 +66,7 @@ fn a_step_reads_a_bounded_number_of_rows() {
     }
     world.rules([noncurrent(1)]);
     let bucket = query::lifecycle_work(&world.cluster.store, world.time()).expect("no fault").buckets.remove(0);
-    let store = Counted::new(&world.cluster.store);
+    let store = CountingStore::new(&world.cluster.store);
     let step = query::lifecycle_step(&store, &bucket, world.time()).expect("no fault").expect("there are rules");
     assert!(step.next.is_some() && store.reads.get() < 700, "{}", store.reads.get());
     assert_eq!([world.pass(), world.pass_after(2 * DAY)], [0, 2999]);

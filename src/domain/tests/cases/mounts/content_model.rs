@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ringmaster_domain::attributes::Attributes;
+use ringmaster_domain::attributes::VersionAttributes;
 use ringmaster_domain::rows::{Entry, OldVersion};
-use ringmaster_domain::terms::{Policy, Replace};
+use ringmaster_domain::terms::{Policy, ReplaceConditions};
 use ringmaster_domain::{FileId, ReadStore, Sha256, Version};
 use ringmaster_types::record::Record as _;
 
@@ -59,12 +59,11 @@ impl Model {
     }
 
     /// A random edit, which is also applied to `bytes`.
-    fn edit(&mut self, bytes: &mut Bytes) -> Edit {
+    fn edit(&mut self, bytes: &mut Bytes) -> ContentEdit {
         let random = &mut self.random;
-        let [truncate, extend, append] =
-            [3000, 3000, 20].map(|most| (random.below(12) == 0).then(|| random.below(most)));
-        let [holes, writes] = [3, 15].map(|most| {
-            let ranges = (0..random.below(most)).map(|_| {
+        let [truncate, extend, append] = [3000, 3000, 20].map(|max| (random.below(12) == 0).then(|| random.below(max)));
+        let [holes, writes] = [3, 15].map(|max| {
+            let ranges = (0..random.below(max)).map(|_| {
                 let longest = if random.below(100) == 0 { 1500 } else { 5 };
                 ByteRange { offset: random.below(2500), length: 1 + random.below(longest) }
             });
@@ -83,7 +82,7 @@ impl Model {
         }
         bytes.resize(bytes.len().max(extend as usize), 0);
         bytes.extend(new);
-        Edit { truncate, holes, writes, extend, append, data: (data.size > 0).then_some(data), ..no_edit() }
+        ContentEdit { truncate, holes, writes, extend, append, data: (data.size > 0).then_some(data), ..no_edit() }
     }
 
     /// Runs a command that gives `path` these bytes.
@@ -104,11 +103,11 @@ impl Model {
         if !self.cluster.is_live(path) {
             return self.commit(self.cluster.make_inode(path, InodeKind::File), path, Vec::new());
         }
-        let (inode, replace) = (self.cluster.inode(path), Some(Replace::default()));
+        let (inode, replace) = (self.cluster.inode(path), Some(ReplaceConditions::default()));
         let mut bytes = self.versions[&(inode.file_id, inode.posix.version)].clone();
         match self.random.below(26) {
             0 => {
-                let write = self.cluster.object(path, self.random.below(3000), Attributes::default());
+                let write = self.cluster.object(path, self.random.below(3000), VersionAttributes::default());
                 let bytes = self.new_blob(ContentId::of(write.content.blob_id), write.content.size);
                 self.commit(write, path, bytes);
             }
@@ -200,7 +199,7 @@ impl Model {
 
     /// All versions and drafts have their bytes, and no version is exempt from usage for more bytes than it shares.
     fn verify(&self) {
-        self.cluster.sound();
+        self.cluster.assert_consistent();
         let rows = |table| self.cluster.store.scan(table, &[], None, usize::MAX).expect("no fault");
         let old = rows(Table::Versions);
         for (key, value) in rows(Table::Entries) {
@@ -256,7 +255,7 @@ impl Model {
         self.cluster.now += 400 * DAY;
         self.drain();
         self.background();
-        self.cluster.sound();
+        self.cluster.assert_consistent();
         assert_eq!(
             [Table::Contents, Table::Drafts, Table::Patched].map(|table| self.cluster.number_of_rows(table)),
             [0; 3]
@@ -279,14 +278,14 @@ fn random_operations_match_a_byte_model_and_survive_a_restore() {
 
 #[test]
 fn deep_trees_match_a_byte_model() {
-    let (mut model, mut bytes, mut most_slices) = (Model::new(2), Vec::new(), 0);
+    let (mut model, mut bytes, mut max_slices) = (Model::new(2), Vec::new(), 0);
     model.commit(model.cluster.make_inode("/x", InodeKind::File), "/x", Vec::new());
     for _ in 0..500 {
         model.patch("/x", &mut bytes);
         let content = model.cluster.current_content("/x").expect("a file");
         assert!(model.read(content.content_id, content.size) == bytes);
-        most_slices = most_slices.max(model.cluster.slices(content.content_id, &(0..u64::MAX)).len());
+        max_slices = max_slices.max(model.cluster.slices(content.content_id, &(0..u64::MAX)).len());
     }
-    assert!(most_slices > 144, "{most_slices} slices fit into two levels");
+    assert!(max_slices > 144, "{max_slices} slices fit into two levels");
     model.finish();
 }

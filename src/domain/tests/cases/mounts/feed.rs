@@ -1,8 +1,8 @@
 //! Visibility, bounds and expiry of the change feed.
 
 use ringmaster_domain::Store;
-use ringmaster_domain::query::{Changes, FeedPosition};
-use ringmaster_domain::rows::{ConditionTest, Event, FEED_MS, Feed, NotificationRule};
+use ringmaster_domain::query::{FeedPosition, FeedReadResult};
+use ringmaster_domain::rows::{ConditionTest, FEED_MS, Feed, FeedEvent, NotificationRule};
 use ringmaster_types::record::Record as _;
 
 use super::*;
@@ -23,11 +23,11 @@ impl Watcher {
     }
 
     /// Reads one event per page, until the end of the feed or the expiry of the position.
-    pub(super) fn events(&mut self, cluster: &Cluster) -> Vec<Event> {
+    pub(super) fn events(&mut self, cluster: &Cluster) -> Vec<FeedEvent> {
         let mut events = Vec::new();
         loop {
             let changes = query::changes(&cluster.store, self.user, &self.file, self.position, cluster.time(), 1);
-            let Changes::Page(page) = changes.expect("no fault").expect("it is visible") else {
+            let FeedReadResult::Page(page) = changes.expect("no fault").expect("it is visible") else {
                 self.expired = true;
                 return events;
             };
@@ -40,7 +40,7 @@ impl Watcher {
     }
 
     fn lines(&mut self, cluster: &Cluster) -> Vec<String> {
-        let line = |event: Event| {
+        let line = |event: FeedEvent| {
             let from = event.from.map(|from| format!("{} ", from.path)).unwrap_or_default();
             format!("{:?} {from}{}", event.kind, event.place.path)
         };
@@ -163,7 +163,7 @@ fn notification_rules_keep_the_feed_until_their_bucket_is_gone() {
 fn with_private_prefix() -> Cluster {
     let mut cluster = with_file();
     cluster.share("/b", "bob");
-    let patterns = Vec::from_iter(compile_pattern("private/*", Syntax { wildcards: true, variables: false }));
+    let patterns = Vec::from_iter(compile_pattern("private/*", PatternSyntax { wildcards: true, variables: false }));
     let (key, test) = ("s3:prefix".to_owned(), ConditionTest::Text { patterns });
     cluster.deny_if(
         "listbucket",

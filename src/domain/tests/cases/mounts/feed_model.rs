@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ringmaster_domain::attributes::Attributes;
-use ringmaster_domain::rows::{Event, EventKind};
-use ringmaster_domain::terms::Replace;
+use ringmaster_domain::attributes::VersionAttributes;
+use ringmaster_domain::rows::{EventKind, FeedEvent};
+use ringmaster_domain::terms::ReplaceConditions;
 use ringmaster_domain::{FileId, Version};
 
 use super::feed::Watcher;
@@ -21,7 +21,7 @@ fn list(cluster: &Cluster, path: Vec<String>, inode: &Inode) -> Tree {
 }
 
 /// Applies an event, which must be possible at this point.
-fn replay(tree: &mut Tree, event: &Event) {
+fn replay(tree: &mut Tree, event: &FeedEvent) {
     let to = event.place.path.components();
     let from = event.from.as_ref().map_or(to, |from| from.path.components());
     assert_eq!(
@@ -45,7 +45,7 @@ fn random_command(cluster: &mut Cluster, random: &mut Random) -> Command {
         (0..=random.below(3)).fold(top, |path, _| path + random.choose(&["/x", "/y"]))
     });
     let has_parents = [&path, &other].iter().all(|path| cluster.is_live(&path[..path.len() - 2]));
-    let (replace, flag) = (Some(Replace::default()), random.below(2) == 0);
+    let (replace, flag) = (Some(ReplaceConditions::default()), random.below(2) == 0);
     match random.below(16) {
         0 => command::Mkdir { user: ADA, at: at(&path), keeps_nothing: false }.into(),
         1 | 2 => delete(&path, flag).into(),
@@ -72,7 +72,7 @@ fn random_command(cluster: &mut Cluster, random: &mut Random) -> Command {
         }
         12 => command::RestoreTrashed { user: ADA, file_id: FileId(random.below(40)), to: None }.into(),
         13 => command::Reap { limit: 5, ..Default::default() }.into(),
-        _ => cluster.object(&path, 5, Attributes::default()).into(),
+        _ => cluster.object(&path, 5, VersionAttributes::default()).into(),
     }
 }
 
@@ -101,6 +101,6 @@ fn replaying_the_feed_reproduces_the_tree() {
         let reap = Command::from(command::Reap { limit: 1000, ..Default::default() });
         while matches!(cluster.must(reap.clone()), Outcome::Progress { more: true, .. }) {}
         assert_eq!(watcher.events(&cluster), []);
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }

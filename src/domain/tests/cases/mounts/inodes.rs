@@ -1,8 +1,8 @@
 //! The POSIX commands.
 
-use ringmaster_domain::posix::Nanos;
+use ringmaster_domain::posix::UnixNanos;
 use ringmaster_domain::rows::{DefaultLock, ObjectLockMode, ObjectLockSettings};
-use ringmaster_domain::terms::Replace;
+use ringmaster_domain::terms::ReplaceConditions;
 
 use super::*;
 
@@ -36,8 +36,8 @@ fn names_follow_the_posix_rules() {
     cluster.step(cluster.rename("/b/full", "/b/empty"));
     assert_eq!(cluster.inode("/b/empty/g").file_id, id);
     cluster.write("/b/implicit/g");
-    cluster.step(command::Unlink { time: Some(Nanos(7)), ..cluster.unlink("/b/implicit/g", false) });
-    assert_eq!(cluster.inode("/b/implicit").posix.mtime, Nanos(7));
+    cluster.step(command::Unlink { time: Some(UnixNanos(7)), ..cluster.unlink("/b/implicit/g", false) });
+    assert_eq!(cluster.inode("/b/implicit").posix.mtime, UnixNanos(7));
 
     let page = |after| {
         query::inodes(&cluster.store, ADA, cluster.inode("/b").file_id, after, 1)
@@ -82,12 +82,12 @@ fn subdirectories_from_schema_1_are_unknown_until_their_parent_has_been_empty() 
 fn a_link_survives_copies_renames_and_restores_but_not_an_overwrite() {
     let mut cluster = with_bucket(ADA, vec![ENABLED]);
     let (data, set) =
-        (Some(cluster.extent(5)), PosixChange { uid: Some(7), mtime: Some(Nanos(-1)), ..PosixChange::default() });
+        (Some(cluster.extent(5)), PosixChange { uid: Some(7), mtime: Some(UnixNanos(-1)), ..PosixChange::default() });
     cluster.step(command::MakeInode { data, set, ..cluster.make_inode("/link", InodeKind::Symlink) });
     cluster.step(command::CopyFile::new(ADA, file("/link"), at("/b/copy")));
     cluster.step(cluster.rename("/b/copy", "/b/link"));
     let posix = cluster.restored_copy().inode("/b/link").posix;
-    assert_eq!((posix.kind, posix.uid, posix.mtime), (InodeKind::Symlink, Some(7), Nanos(-1)));
+    assert_eq!((posix.kind, posix.uid, posix.mtime), (InodeKind::Symlink, Some(7), UnixNanos(-1)));
     assert_eq!(cluster.refusal_of(patch("/b/link", no_edit())), RejectionKind::InvalidRequest);
     cluster.put_object("/b/link", 9);
     assert_eq!(cluster.inode("/b/link").posix.kind, InodeKind::File);
@@ -97,8 +97,10 @@ fn a_link_survives_copies_renames_and_restores_but_not_an_overwrite() {
 fn an_implicit_directory_cannot_replace_its_only_file() {
     let mut cluster = with_file();
     cluster.write("/b/d/f");
-    let moved =
-        command::Move { replace: Some(Replace::default()), ..command::Move::new(ADA, file("/b/d"), at("/b/d/f")) };
+    let moved = command::Move {
+        replace: Some(ReplaceConditions::default()),
+        ..command::Move::new(ADA, file("/b/d"), at("/b/d/f"))
+    };
     assert_eq!(cluster.refusal_of(moved), RejectionKind::InvalidRequest);
 }
 
@@ -127,9 +129,9 @@ fn a_new_time_reaches_the_other_apis_unless_the_version_is_locked() {
     for (settings, shown) in [(vec![ENABLED], Some(7)), (vec![ENABLED, locked], None)] {
         let mut cluster = with_bucket(ADA, settings);
         cluster.put_object("/b/f", 1);
-        let set = PosixChange { mtime: Some(Nanos(7_000_000)), ..PosixChange::default() };
+        let set = PosixChange { mtime: Some(UnixNanos(7_000_000)), ..PosixChange::default() };
         cluster.step(command::SetInode { set, ..chmod(ADA, 0) });
-        assert_eq!(cluster.inode("/b/f").posix.mtime, Nanos(7_000_000));
+        assert_eq!(cluster.inode("/b/f").posix.mtime, UnixNanos(7_000_000));
         let attributes = cluster.current_content("/b/f").expect("a file").attributes;
         assert_eq!(attributes.and_then(|it| it.mtime).map(|time| time.0), shown);
     }

@@ -1,7 +1,7 @@
 //! Lists and write-offs of data without a usable copy, in every layout of a content.
 
-use ringmaster_domain::query::{Loss, LostFile};
-use ringmaster_domain::terms::{NewHome, Slot};
+use ringmaster_domain::query::{LossKind, LostFile};
+use ringmaster_domain::terms::{ReplicaSetChange, ReplicaSlot};
 use ringmaster_domain::{BlobId, CopyAt, CopyId, Epoch, ExtentAt, Schema, ServerId};
 
 use super::*;
@@ -10,7 +10,7 @@ const GRACE_MS: u64 = 600_000;
 
 fn at_schema_3() -> Cluster {
     let mut cluster = with_file();
-    cluster.must(command::RaiseSchema { to: command::Raised(Schema::THIRD) }.into());
+    cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema::THIRD) }.into());
     cluster
 }
 
@@ -54,7 +54,7 @@ fn a_file_is_lost_only_if_it_uses_a_lost_extent() {
     let mut cluster = at_schema_3();
     cluster.in_parts(ContentId(0xa1), "/parts", &[(1, 5 << 20), (2, 100)]);
     for (id, path, overwritten) in [(0xa2, "/patched", 0), (0xa3, "/patched-over", 64)] {
-        cluster.large(ContentId(id), path, &[64, 64, 7]);
+        cluster.write_large(ContentId(id), path, &[64, 64, 7]);
         let edit = cluster.overwrite(overwritten, 64);
         cluster.must(patch(path, edit).into());
     }
@@ -103,7 +103,7 @@ fn a_write_off_skips_readable_extents_and_waits_for_restarts_and_verification() 
     assert!(refusal(&mut cluster).contains("2 may only be restarting"));
     cluster.server(2);
     assert!(refusal(&mut cluster).contains("being verified"));
-    assert_eq!(pages(&cluster)[0][0].loss, Loss::Unverified);
+    assert_eq!(pages(&cluster)[0][0].loss, LossKind::Unverified);
 }
 
 #[test]
@@ -120,22 +120,22 @@ fn a_written_off_extent_outlives_its_servers_until_it_is_revived_or_deleted() {
     for id in [1, 2] {
         cluster.must(command::RemoveServer { server_id: ServerId(id) }.into());
     }
-    cluster.sound();
-    assert_eq!(pages(&cluster)[0].iter().map(|file| file.loss).collect::<Vec<_>>(), [Loss::WrittenOff; 2]);
+    cluster.assert_consistent();
+    assert_eq!(pages(&cluster)[0].iter().map(|file| file.loss).collect::<Vec<_>>(), [LossKind::WrittenOff; 2]);
 
     cluster.server(3);
     let (at, server_id, blob_id) = (extents[0], ServerId(3), BlobId(extents[0].content_id.0));
-    let orphans = vec![command::Orphan { blob_id, copy_id: CopyId(1), size: 100 }];
+    let orphans = vec![command::OrphanCopy { blob_id, copy_id: CopyId(1), size: 100 }];
     assert_eq!(
         cluster.must(command::Quarantine { server_id, orphans, needs_confirmation: false }.into()),
         Outcome::Progress { rows: 0, more: false }
     );
     let mut receipt = cluster.content().receipts.remove(0);
     receipt.server_id = server_id;
-    let changes = vec![NewHome { at, blob_id, placement_rev: 2, slots: vec![Slot::Made(receipt)] }];
+    let changes = vec![ReplicaSetChange { at, blob_id, placement_rev: 2, slots: vec![ReplicaSlot::Made(receipt)] }];
     cluster.must(command::Rehome { changes }.into());
     assert_eq!(lost_paths(&cluster), ["/deleted"]);
-    cluster.delete_for_good("/deleted");
+    cluster.delete_permanently("/deleted");
     assert_eq!([Table::LostBlobs, Table::Repairs].map(|table| cluster.number_of_rows(table)), [0, 1]);
-    cluster.sound();
+    cluster.assert_consistent();
 }

@@ -12,10 +12,10 @@ mod rollback;
 
 use std::ops::Range;
 
-use ringmaster_domain::iam::{Syntax, compile_pattern};
-use ringmaster_domain::posix::{ByteRange, ChildRef, Edit, Inode, InodeKind, PosixChange};
+use ringmaster_domain::iam::{PatternSyntax, compile_pattern};
+use ringmaster_domain::posix::{ByteRange, ChildRef, ContentEdit, Inode, InodeKind, PosixChange};
 use ringmaster_domain::response::ContentStat;
-use ringmaster_domain::rows::{BucketChange, BucketPolicy, Effect, PolicyCondition, Slice, Statement};
+use ringmaster_domain::rows::{BucketChange, BucketPolicy, PolicyCondition, PolicyEffect, PolicyStatement, Slice};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{
     Command, ContentId, Outcome, Permission, RejectionKind, Table, UserId, command, query, slices_digest,
@@ -50,11 +50,11 @@ fn adas(path: &str) -> FileRef {
     FileRef::Path(of("ada", path))
 }
 
-fn no_edit() -> Edit {
-    Edit { max_size: 1 << 40, ..Edit::default() }
+fn no_edit() -> ContentEdit {
+    ContentEdit { max_size: 1 << 40, ..ContentEdit::default() }
 }
 
-fn patch(path: &str, edit: Edit) -> command::Patch {
+fn patch(path: &str, edit: ContentEdit) -> command::Patch {
     let (user, file, set) = (ADA, adas(path), PosixChange::default());
     command::Patch {
         user,
@@ -106,8 +106,8 @@ impl Cluster {
         command::Rename { user: ADA, from: self.child(from), to: self.child(to), no_replace: false, time: None }
     }
 
-    fn overwrite(&mut self, offset: u64, length: u64) -> Edit {
-        Edit { writes: vec![ByteRange { offset, length }], data: Some(self.extent(length)), ..no_edit() }
+    fn overwrite(&mut self, offset: u64, length: u64) -> ContentEdit {
+        ContentEdit { writes: vec![ByteRange { offset, length }], data: Some(self.extent(length)), ..no_edit() }
     }
 
     fn compaction(&mut self, path: &str, range: &Range<u64>) -> command::Compact {
@@ -130,9 +130,10 @@ impl Cluster {
     }
 
     fn deny_if(&mut self, action: &str, resource: &str, conditions: Vec<PolicyCondition>) {
-        let patterns = |text| Vec::from_iter(compile_pattern(text, Syntax { wildcards: true, variables: false }));
-        let statement = Statement {
-            effect: Effect::Deny,
+        let patterns =
+            |text| Vec::from_iter(compile_pattern(text, PatternSyntax { wildcards: true, variables: false }));
+        let statement = PolicyStatement {
+            effect: PolicyEffect::Deny,
             everybody: true,
             principals: Vec::new(),
             not_principals: false,

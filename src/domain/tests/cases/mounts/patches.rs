@@ -2,7 +2,7 @@
 
 use ringmaster_domain::posix::DRAFT_MS;
 use ringmaster_domain::rows::{DefaultLock, ObjectLockMode, ObjectLockSettings};
-use ringmaster_domain::terms::{Purpose, Replace};
+use ringmaster_domain::terms::{ReplaceConditions, UploadPurpose};
 use ringmaster_domain::{ReadStore, Sha256, Version};
 
 use super::*;
@@ -25,7 +25,7 @@ fn one_version_remains_per_writer_unless_it_is_locked() {
         }
         assert_eq!(cluster.sizes_of("f").into_iter().flatten().collect::<Vec<_>>(), sizes);
         assert_eq!(cluster.usage_of(ADA).0, 13);
-        cluster.sound();
+        cluster.assert_consistent();
     }
 }
 
@@ -34,7 +34,7 @@ fn history_that_a_move_leaves_in_the_trash_is_charged_in_full() {
     let mut cluster = with_file();
     cluster.put_object("/b/g", 0);
     assert_eq!(write(&mut cluster, 0, 0, 1), Ok(()));
-    let replace = Some(Replace::default());
+    let replace = Some(ReplaceConditions::default());
     cluster.step(command::Move { replace, as_version: true, ..command::Move::new(ADA, file("/b/f"), at("/b/g")) });
     assert_eq!(cluster.usage_of(ADA).0, 200);
 }
@@ -55,7 +55,7 @@ fn the_quota_limits_patches_and_drafts() {
 }
 
 fn truncation(path: &str, size: u64) -> command::Patch {
-    patch(path, Edit { truncate: Some(size), ..no_edit() })
+    patch(path, ContentEdit { truncate: Some(size), ..no_edit() })
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn data_that_truncated_files_keep_is_limited_until_it_is_deleted() {
     cluster.step(truncation("/b/1", 0));
     cluster.step(command::SetQuota { user: ADA, max_bytes: Some(0), max_files: None });
     assert_eq!(write(&mut cluster, 0, 1, 1), Ok(()));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn counted_rows_are_not_restored_under_the_first_schema() {
     let row = old.store.get(Table::Contents, &content_id.0.to_be_bytes()).expect("no fault").expect("a row");
     let commands: [Command; 3] = [
         backup::restore(backup, usage, &old),
-        uploads::begin(content_id, Purpose::Restore { backup, row: row.clone() }).into(),
+        uploads::begin(content_id, UploadPurpose::Restore { backup, row: row.clone() }).into(),
         command::RestoreContent { backup, content_id, row, content: new.content() }.into(),
     ];
     for command in commands {
@@ -129,7 +129,7 @@ fn copies_that_compaction_leaves_in_old_versions_are_limited() {
         write(&mut cluster, 0, 64 << 20, 1) == Err(RejectionKind::QuotaExceeded)
     });
     assert_eq!(refused, Some(1024 + 4));
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 #[test]
@@ -142,8 +142,11 @@ fn invalid_and_stale_patches_change_nothing() {
         (cluster.overwrite(u64::MAX, 2), RejectionKind::TooLarge),
         (cluster.overwrite(0, 0), RejectionKind::InvalidRequest),
         (cluster.overwrite(0, 65 << 20), RejectionKind::InvalidRequest),
-        (Edit { append: 1, ..cluster.overwrite(0, 1) }, RejectionKind::InvalidRequest),
-        (Edit { holes: vec![ByteRange { offset: 0, length: 1 }; 17], ..no_edit() }, RejectionKind::InvalidRequest),
+        (ContentEdit { append: 1, ..cluster.overwrite(0, 1) }, RejectionKind::InvalidRequest),
+        (
+            ContentEdit { holes: vec![ByteRange { offset: 0, length: 1 }; 17], ..no_edit() },
+            RejectionKind::InvalidRequest,
+        ),
     ] {
         assert_eq!(cluster.refusal_of(patch("/b/f", edit)), kind);
     }
@@ -229,7 +232,7 @@ fn rows_per_patch_stay_within_twice_those_of_the_first_thousand() {
         }
         let [first, last] = [&rows[..1000], &rows[7000..]].map(|rows| rows.iter().sum::<usize>());
         assert!(last < 2 * first, "{first} rows at first, {last} at last");
-        cluster.must(patch("/b/f", Edit { truncate: Some(5000), ..no_edit() }).into());
+        cluster.must(patch("/b/f", ContentEdit { truncate: Some(5000), ..no_edit() }).into());
         assert!(cluster.touched + cluster.reads <= 100, "a truncation does not visit the slices that it drops");
     }
 }
@@ -239,7 +242,7 @@ fn compaction_waits_for_a_zone_that_is_down_from_schema_3_on() {
     use ringmaster_domain::{Epoch, Schema};
     for (schema, is_compacted) in [(Schema::SECOND, true), (Schema::THIRD, false)] {
         let mut cluster = with_file();
-        cluster.step(command::RaiseSchema { to: command::Raised(schema) });
+        cluster.step(command::RaiseSchema { to: command::TargetSchema(schema) });
         assert_eq!(write(&mut cluster, 0, 0, 1), Ok(()));
         let compaction = cluster.compaction("/b/f", &(0..100));
         crate::cases::machines::join(&mut cluster, "far/away");

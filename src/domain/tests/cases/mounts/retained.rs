@@ -1,6 +1,6 @@
 //! The blobs that compaction replaces are retained for index-only backups.
 
-use ringmaster_domain::plan::{Observed, Task, plan};
+use ringmaster_domain::plan::{LeaderObservations, MaintenanceTask, plan};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{Schema, ServerId};
 
@@ -40,9 +40,13 @@ fn compacted_after_a_backup() -> Cluster {
 /// The blobs that the first server is told to erase.
 fn erased(cluster: &Cluster, needs_space: bool) -> usize {
     let (now, pressed) = (cluster.time(), needs_space.then_some(ServerId(1)).into_iter().collect());
-    let planned = plan(&cluster.store, &Observed { now, pressed, unread_before: now, ..Observed::default() }).unwrap();
-    let copies =
-        planned.tasks.iter().filter_map(|task| if let Task::Erase(copies) = task { Some(copies) } else { None });
+    let planned =
+        plan(&cluster.store, &LeaderObservations { now, pressed, unread_before: now, ..LeaderObservations::default() })
+            .unwrap();
+    let copies = planned
+        .tasks
+        .iter()
+        .filter_map(|task| if let MaintenanceTask::Erase(copies) = task { Some(copies) } else { None });
     copies.flatten().filter(|copy| copy.server_id == ServerId(1)).count()
 }
 

@@ -1,6 +1,6 @@
 //! Ids, version numbers, cursors and patches after a recovery, a restore or a rollback.
 
-use ringmaster_domain::query::Changes;
+use ringmaster_domain::query::FeedReadResult;
 use ringmaster_domain::safe_mode::{self, SafeModeReason};
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{Schema, ServerId, Version, WallTime, recovery};
@@ -13,7 +13,7 @@ const TODAY: u64 = 1_800_000_000_000;
 
 pub(super) fn raised(mut cluster: Cluster, schema: Schema) -> Cluster {
     for to in Schema::SECOND.0..=schema.0 {
-        cluster.must(command::RaiseSchema { to: command::Raised(Schema(to)) }.into());
+        cluster.must(command::RaiseSchema { to: command::TargetSchema(Schema(to)) }.into());
     }
     cluster
 }
@@ -119,10 +119,10 @@ fn a_rollback_ends_cursors_and_drafts_from_schema_3_on() {
     snapshot.step(command::Subscribe { user: ADA, file: file("/") });
     let draft = Some(snapshot.handle(open_draft("/b/f", false)));
     let changes = |it: &Cluster, from| query::changes(&it.store, ADA, &file("/"), from, it.time(), 9).unwrap().unwrap();
-    let Changes::Page(page) = changes(&snapshot, None) else { panic!("the feed is missing") };
+    let FeedReadResult::Page(page) = changes(&snapshot, None) else { panic!("the feed is missing") };
     for (schema, ends) in [(Schema::SECOND, false), (Schema::THIRD, true)] {
         let mut cluster = rolled_back(&snapshot, schema, 1);
-        assert_eq!(changes(&cluster, Some(page.position)) == Changes::Expired, ends);
+        assert_eq!(changes(&cluster, Some(page.position)) == FeedReadResult::Expired, ends);
         assert_eq!(cluster.run(command::Patch { draft, ..patch("/b/f", no_edit()) }.into()).is_err(), ends);
     }
 }

@@ -1,12 +1,12 @@
 //! A backup stores a multipart file as one content, and omits unfinished uploads.
 
 use ringmaster_domain::BlobId;
-use ringmaster_domain::restored::{self, BackedUp};
+use ringmaster_domain::restored::{self, BackupExtentFilter};
 
 use super::*;
 
 #[test]
-fn a_backup_has_the_whole_and_no_part_by_itself() {
+fn backup_contains_complete_contents_but_no_single_parts() {
     let mut cluster = Cluster::for_parts();
     cluster.must(begin(ID, to("/a")).into());
     cluster.put(ID, &[(3, 10), (1, 20)]);
@@ -24,8 +24,8 @@ fn a_backup_has_the_whole_and_no_part_by_itself() {
     let add = cluster.pieces_command(half, &list, 1);
     cluster.must(add.into());
     cluster.in_parts(dead, "/dead", &[(1, 20), (2, 20)]);
-    cluster.delete_for_good("/dead");
-    cluster.sound();
+    cluster.delete_permanently("/dead");
+    cluster.assert_consistent();
 
     let expected: Vec<BlobId> =
         query::extents(&cluster.store, ID, 0, 100).expect("no fault").iter().map(|at| at.extent.blob_id).collect();
@@ -36,7 +36,7 @@ fn a_backup_has_the_whole_and_no_part_by_itself() {
         contents.extend(restored::blobs(&cluster.store, &key, &value).expect("it can be read"));
     }
     assert_eq!((count, contents), (1, vec![(ID, expected.clone())]));
-    let (mut backed_up, mut found) = (BackedUp::default(), Vec::new());
+    let (mut backed_up, mut found) = (BackupExtentFilter::default(), Vec::new());
     for table in Table::KNOWN {
         for (key, value) in cluster.store.scan(table, &[], None, usize::MAX).expect("no fault") {
             let extent = backed_up.extent(&cluster.store, table, &key, &value).expect("it can be read");
@@ -54,7 +54,7 @@ fn a_backup_has_the_whole_and_no_part_by_itself() {
 fn a_restore_makes_one_content_of_the_pieces() {
     let mut old = Cluster::for_parts();
     old.in_parts(ID, "/a", &[(1, 20), (2, 30)]);
-    old.sound();
+    old.assert_consistent();
     let row = old.store.get(Table::Contents, &ID.0.to_be_bytes()).expect("no fault").expect("it is there");
     let mut new = Cluster::unused();
     new.server(1);
@@ -69,12 +69,12 @@ fn a_restore_makes_one_content_of_the_pieces() {
     assert_eq!(new.layout(ID), [(0, 50)]);
     let wrong =
         command::RestoreContent { content: NewContent { size: 49, ..put.content }, content_id: ContentId(3), ..put };
-    assert_eq!(new.kind(wrong), RejectionKind::InvalidRequest);
+    assert_eq!(new.rejection_kind(wrong), RejectionKind::InvalidRequest);
     // A part cannot be restored on its own.
     let pieces = old.store.scan(Table::Contents, &[], None, 10).expect("no fault");
     let part = pieces.into_iter().find(|(_, value)| *value != row).expect("a part").1;
     let NewExtent { blob_id, sha256, receipts, .. } = new.extent(20);
     let content = NewContent { blob_id, size: 20, sha256, content_type: String::new(), receipts, attributes: None };
     let stray = command::RestoreContent { backup, content_id: ContentId(9), row: part, content };
-    assert_eq!(new.kind(stray), RejectionKind::InvalidRequest);
+    assert_eq!(new.rejection_kind(stray), RejectionKind::InvalidRequest);
 }

@@ -37,21 +37,21 @@ fn ten_thousand_parts_are_put_together_and_reaped_in_bounded_steps() {
     let finish = cluster.finish_parts_command(ID, size);
     cluster.must(finish.into());
     assert!(cluster.touched <= 30 && cluster.reads <= 40, "{} {}", cluster.touched, cluster.reads);
-    cluster.sound();
+    cluster.assert_consistent();
     assert_eq!((rows(&cluster, Table::Pieces), rows(&cluster, Table::Parts)), (9000, 0));
     assert_eq!(cluster.usage_of(ADA), (size, 1, 0));
     // A lookup at any offset reads few rows.
-    let counted = crate::cases::cluster::Counted::new(&cluster.store);
+    let counted = crate::cases::cluster::CountingStore::new(&cluster.store);
     let found = query::extents(&counted, ID, size - 5, 8).expect("no fault");
     assert!(found.iter().any(|found| found.offset <= size - 5), "{found:?}");
     assert!(counted.reads.get() <= 200, "{}", counted.reads.get());
-    cluster.cleared();
-    cluster.assert_nothing_of_parts();
+    cluster.assert_clears();
+    cluster.assert_no_part_rows();
 }
 
 /// All parts but one are omitted from the final list.
 #[test]
-fn many_parts_that_are_left_out_go_in_bounded_steps() {
+fn omitted_parts_are_removed_in_bounded_steps() {
     let mut cluster = Cluster::for_parts();
     cluster.must(begin(ID, to("/a")).into());
     let sizes: Vec<_> = (1..=500).map(|number| (number, 5)).collect();
@@ -63,7 +63,7 @@ fn many_parts_that_are_left_out_go_in_bounded_steps() {
         let add = cluster.pieces_command(ID, &list, 250);
         let outcome = cluster.must(add.into());
         assert!(cluster.touched <= 1000, "{}", cluster.touched);
-        cluster.sound();
+        cluster.assert_consistent();
         if let Outcome::Progress { more: false, .. } = outcome {
             break;
         }
@@ -71,12 +71,12 @@ fn many_parts_that_are_left_out_go_in_bounded_steps() {
     let finish = cluster.finish_parts_command(ID, 5);
     cluster.must(finish.into());
     assert_eq!(cluster.usage_of(ADA), (5, 1, 0));
-    cluster.cleared();
+    cluster.assert_clears();
 }
 
 /// The scan of dead contents starts at the first remaining row, and still finds contents that die during the reaping.
 #[test]
-fn reaping_does_not_pass_over_what_it_has_reaped() {
+fn reaper_does_not_rescan_reaped_rows() {
     let mut cluster = Cluster::for_parts();
     let many = 40;
     for number in 0..many {
@@ -89,21 +89,21 @@ fn reaping_does_not_pass_over_what_it_has_reaped() {
         cluster.now += 1;
     }
     for number in 0..many {
-        cluster.delete_for_good(&format!("/{number}"));
+        cluster.delete_permanently(&format!("/{number}"));
         // Some contents die at the same time.
         cluster.now += (number % 3) as u64;
     }
     let linger = query::policy(&cluster.store).expect("no fault").garbage_linger_ms;
     cluster.now += linger;
     // Everything is due at the same time, and large parts become dead as of that time.
-    let mut most = 0;
+    let mut max_rows = 0;
     while query::trash_pending(&cluster.store, cluster.time(), Default::default()).expect("no fault") {
         cluster.must(command::Reap { limit: 30, ..Default::default() }.into());
-        most = most.max(cluster.reads);
-        cluster.sound();
+        max_rows = max_rows.max(cluster.reads);
+        cluster.assert_consistent();
     }
-    assert!(most <= 150, "{most}");
-    cluster.assert_nothing_of_parts();
+    assert!(max_rows <= 150, "{max_rows}");
+    cluster.assert_no_part_rows();
     assert_eq!(rows(&cluster, Table::Placements), 0);
 }
 
@@ -113,7 +113,7 @@ fn a_file_may_be_one_empty_part() {
     let mut cluster = Cluster::for_parts();
     let stat = cluster.in_parts(ID, "/a", &[(9, 0)]);
     assert_eq!(stat.content.map(|content| (content.size, content.extents)), Some((0, 1)));
-    cluster.sound();
-    cluster.cleared();
-    cluster.assert_nothing_of_parts();
+    cluster.assert_consistent();
+    cluster.assert_clears();
+    cluster.assert_no_part_rows();
 }

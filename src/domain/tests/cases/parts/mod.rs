@@ -4,10 +4,10 @@ mod backup;
 mod bounds;
 mod refusals;
 
-use ringmaster_domain::query::{self, Judged};
+use ringmaster_domain::query::{self, ValidatedPartList};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::PartDigest;
-use ringmaster_domain::terms::{NewContent, NewExtent, Policy, Purpose};
+use ringmaster_domain::terms::{NewContent, NewExtent, Policy, UploadPurpose};
 use ringmaster_domain::{Command, ContentId, Outcome, ReadStore, RejectionKind, Sha256, Table, command};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
@@ -18,11 +18,11 @@ const HOUR: u64 = 60 * 60 * 1000;
 const DAY: u64 = 24 * HOUR;
 
 /// Numbers and sizes of parts.
-type Sizes<'a> = &'a [(u32, u64)];
+type PartSizes<'a> = &'a [(u32, u64)];
 /// Part numbers and digests, as a client lists them.
-type List = Vec<(u32, Sha256)>;
+type PartList = Vec<(u32, Sha256)>;
 
-pub(crate) fn begin(id: ContentId, purpose: Purpose) -> command::BeginParts {
+pub(crate) fn begin(id: ContentId, purpose: UploadPurpose) -> command::BeginParts {
     command::BeginParts {
         user: ADA,
         upload_id: id,
@@ -46,7 +46,7 @@ fn digest_of(number: u32, size: u64) -> Sha256 {
 }
 
 /// Any function will do, because the state machine receives this digest and never computes it.
-fn digest_of_list(list: &List) -> Sha256 {
+fn digest_of_list(list: &PartList) -> Sha256 {
     let mut bytes = [0; 32];
     for (number, digest) in list {
         for (at, byte) in digest.0.iter().chain(&number.to_be_bytes()).enumerate() {
@@ -56,7 +56,7 @@ fn digest_of_list(list: &List) -> Sha256 {
     Sha256(bytes)
 }
 
-fn list_of(sizes: Sizes<'_>) -> List {
+fn list_of(sizes: PartSizes<'_>) -> PartList {
     sizes.iter().map(|(number, size)| (*number, digest_of(*number, *size))).collect()
 }
 
@@ -81,7 +81,7 @@ impl Cluster {
         command::PutPart { user: ADA, upload_id: id, number, content }
     }
 
-    fn put(&mut self, id: ContentId, sizes: Sizes<'_>) {
+    fn put(&mut self, id: ContentId, sizes: PartSizes<'_>) {
         for (number, size) in sizes {
             let part = self.part(id, *number, *size);
             self.must(part.into());
@@ -104,14 +104,15 @@ impl Cluster {
         command::FinishUpload { user: ADA, upload_id: own, size, sha256, losses, purpose: None, attributes: None }
     }
 
-    fn judge(&self, id: ContentId, list: &List) -> Result<Judged, (RejectionKind, String)> {
+    fn validate_parts(&self, id: ContentId, list: &PartList) -> Result<ValidatedPartList, (RejectionKind, String)> {
         let named: Vec<_> = list.iter().map(|(number, sha256)| (*number, PartDigest::Sha256(*sha256))).collect();
-        let judged = query::judge_parts(&self.store, ADA, id, &named, digest_of_list(list)).expect("no fault");
-        judged.map_err(|no| (no.kind, no.detail))
+        let validated = query::validate_parts(&self.store, ADA, id, &named, digest_of_list(list)).expect("no fault");
+        validated.map_err(|rejection| (rejection.kind, rejection.detail))
     }
 
-    fn complete_command(&self, id: ContentId, list: &List) -> command::CompleteParts {
-        let Judged { revision, size, pieces, .. } = self.judge(id, list).expect("the list is right");
+    fn complete_command(&self, id: ContentId, list: &PartList) -> command::CompleteParts {
+        let ValidatedPartList { revision, size, pieces, .. } =
+            self.validate_parts(id, list).expect("the list is right");
         let digest = digest_of_list(list);
         command::CompleteParts {
             user: ADA,
@@ -126,9 +127,9 @@ impl Cluster {
     }
 
     /// A command that adds the next `limit` pieces of the list.
-    fn pieces_command(&self, id: ContentId, list: &List, most: usize) -> command::AddPieces {
-        let mut pieces = self.judge(id, list).expect("the list is right").left;
-        pieces.truncate(most);
+    fn pieces_command(&self, id: ContentId, list: &PartList, limit: usize) -> command::AddPieces {
+        let mut pieces = self.validate_parts(id, list).expect("the list is right").left;
+        pieces.truncate(limit);
         command::AddPieces { user: ADA, upload_id: id, digest: digest_of_list(list), pieces }
     }
 
@@ -138,14 +139,14 @@ impl Cluster {
     }
 
     /// Completes an upload as a node does, and repeats every command before `FinishUpload`.
-    fn complete(&mut self, id: ContentId, list: &List, most: usize) -> Stat {
+    fn complete(&mut self, id: ContentId, list: &PartList, limit: usize) -> Stat {
         let complete = self.complete_command(id, list);
         let size = complete.size;
-        self.twice(complete.into());
+        self.assert_idempotent(complete.into());
         loop {
-            let add = self.pieces_command(id, list, most);
-            assert!(add.pieces.len() <= most);
-            let outcome = self.twice(add.into());
+            let add = self.pieces_command(id, list, limit);
+            assert!(add.pieces.len() <= limit);
+            let outcome = self.assert_idempotent(add.into());
             if let Outcome::Progress { more: false, .. } = outcome {
                 break;
             }
@@ -158,16 +159,16 @@ impl Cluster {
     }
 
     /// Runs a command twice, like a leader that does not know the outcome of its first attempt.
-    fn twice(&mut self, command: Command) -> Outcome {
+    fn assert_idempotent(&mut self, command: Command) -> Outcome {
         let first = self.must(command.clone());
-        self.sound();
+        self.assert_consistent();
         let before = self.store.clone();
         assert_eq!(self.must(command), first);
         assert!(before == self.store, "the repeat took effect");
         first
     }
 
-    pub(crate) fn in_parts(&mut self, id: ContentId, path: &str, sizes: Sizes<'_>) -> Stat {
+    pub(crate) fn in_parts(&mut self, id: ContentId, path: &str, sizes: PartSizes<'_>) -> Stat {
         self.must(begin(id, to(path)).into());
         self.put(id, sizes);
         let mut sorted = sizes.to_vec();
@@ -175,8 +176,10 @@ impl Cluster {
         self.complete(id, &list_of(&sorted), 250)
     }
 
-    fn completed(&self, id: ContentId, list: &List) -> Result<Option<Stat>, RejectionKind> {
-        query::completed(&self.store, ADA, id, digest_of_list(list)).expect("no fault").map_err(|no| no.kind)
+    fn completed(&self, id: ContentId, list: &PartList) -> Result<Option<Stat>, RejectionKind> {
+        query::completed(&self.store, ADA, id, digest_of_list(list))
+            .expect("no fault")
+            .map_err(|rejection| rejection.kind)
     }
 
     /// The offsets and sizes of a content's extents.
@@ -185,42 +188,42 @@ impl Cluster {
         found.iter().map(|found| (found.offset, found.extent.size)).collect()
     }
 
-    fn assert_nothing_of_parts(&self) {
+    fn assert_no_part_rows(&self) {
         for table in [Table::Parts, Table::Pieces, Table::Contents, Table::Extents, Table::Dead, Table::Uploads] {
             assert_eq!(rows(self, table), 0, "{table:?}");
         }
     }
 }
 
-fn part_of(upload_id: ContentId, number: u32) -> Purpose {
-    Purpose::Part { upload_id, number }
+fn part_of(upload_id: ContentId, number: u32) -> UploadPurpose {
+    UploadPurpose::Part { upload_id, number }
 }
 
 #[test]
 fn parts_in_any_order_become_one_file() {
     let mut cluster = Cluster::for_parts();
     let command = begin(ID, to("/a/b"));
-    cluster.twice(command.clone().into());
+    cluster.assert_idempotent(command.clone().into());
     cluster.put(ID, &[(7, 100), (3, 10)]);
     cluster.put_large(ID, 5, &[64, 128, 3]);
-    cluster.sound();
+    cluster.assert_consistent();
     cluster.put(ID, &[(1, 33), (4, 9), (9, 11)]);
     assert_eq!(cluster.usage_of(ADA), (100 + 10 + 195 + 33 + 9 + 11, 0, 1), "they count from when they come");
     // Replacing a part releases its old data.
     let again = cluster.part(ID, 3, 20);
-    cluster.twice(again.into());
+    cluster.assert_idempotent(again.into());
     cluster.put_large(ID, 5, &[64, 64, 64, 8]);
     assert_eq!(cluster.usage_of(ADA), (100 + 20 + 200 + 33 + 9 + 11, 0, 1));
-    cluster.sound();
+    cluster.assert_consistent();
     let outcome = cluster.must(command.into());
     assert!(matches!(outcome, Outcome::Upload { offset: 373, .. }), "who begins again hears: {outcome:?}");
 
     // Two parts are left out, one in the middle and the last.
     let list = list_of(&[(1, 33), (3, 20), (5, 200), (7, 100)]);
-    for most in [1, 2, 250] {
+    for limit in [1, 2, 250] {
         let mut cluster = cluster.clone();
-        let stat = cluster.complete(ID, &list, most);
-        cluster.sound();
+        let stat = cluster.complete(ID, &list, limit);
+        cluster.assert_consistent();
         let content = stat.content.clone().expect("a file");
         assert_eq!((content.size, content.extents, content.sha256), (353, 7, None), "it is composite");
         assert_eq!((content.content_id, content.replicas.len()), (ID, 2));
@@ -239,24 +242,27 @@ fn parts_in_any_order_become_one_file() {
         }
         assert_eq!(query::extents(&cluster.store, ID, 353, 10).expect("no fault"), []);
         // For a day, a retry with the same list gets the same result, and a different list is rejected.
-        assert_eq!(told(&cluster.completed(ID, &list).expect("it is ours").expect("it is remembered")), told(&stat));
+        assert_eq!(
+            replayed_fields(&cluster.completed(ID, &list).expect("it is ours").expect("it is remembered")),
+            replayed_fields(&stat)
+        );
         let other = list_of(&[(1, 33)]);
         assert_eq!(cluster.completed(ID, &other), Err(RejectionKind::AlreadyExists));
         let late = cluster.part(ID, 3, 20);
-        assert_eq!(cluster.kind(late), RejectionKind::NotFound);
-        assert_eq!(cluster.kind(begin(ID, to("/other"))), RejectionKind::AlreadyExists);
+        assert_eq!(cluster.rejection_kind(late), RejectionKind::NotFound);
+        assert_eq!(cluster.rejection_kind(begin(ID, to("/other"))), RejectionKind::AlreadyExists);
         let finish = cluster.finish_parts_command(ID, 353);
-        assert_eq!(cluster.kind(finish), RejectionKind::NotFound);
+        assert_eq!(cluster.rejection_kind(finish), RejectionKind::NotFound);
         cluster.now += DAY;
-        cluster.upkeep();
+        cluster.run_maintenance();
         assert_eq!(cluster.completed(ID, &list), Ok(None));
-        cluster.cleared();
-        cluster.assert_nothing_of_parts();
+        cluster.assert_clears();
+        cluster.assert_no_part_rows();
     }
 }
 
 /// The fields that a replayed result must preserve.
-fn told(stat: &Stat) -> String {
+fn replayed_fields(stat: &Stat) -> String {
     let content = stat.content.as_ref().expect("a file");
     let (version, size, id, extents) = (content.version, content.size, content.content_id, content.extents);
     format!("{} {} {version} {size} {id} {extents} {:?}", stat.file_id, stat.path, content.sha256)
@@ -264,21 +270,21 @@ fn told(stat: &Stat) -> String {
 
 /// Copies, old versions and trashed files reference the complete content and keep all its pieces.
 #[test]
-fn what_is_made_of_pieces_is_named_like_anything_else() {
+fn multipart_content_is_reference_counted() {
     let mut cluster = Cluster::for_parts();
     cluster.in_parts(ID, "/a", &[(2, 50), (1, 40)]);
     cluster.must(command::CopyFile::new(ADA, file("/a"), at("/copy")).into());
     let next = ContentId(ID.0 + 1);
-    let update = Purpose::Update { file: file("/a"), precondition: None, lock: None };
+    let update = UploadPurpose::Update { file: file("/a"), precondition: None, lock: None };
     cluster.must(begin(next, update).into());
     cluster.put(next, &[(1, 7)]);
     let stat = cluster.complete(next, &list_of(&[(1, 7)]), 250);
     assert_eq!(stat.content.map(|content| (content.version.0, content.size)), Some((2, 7)));
     assert_eq!(cluster.usage_of(ADA), (90 + 90 + 7, 2, 0), "each version counts in full");
-    cluster.sound();
+    cluster.assert_consistent();
     cluster.delete("/a").expect("it goes to the trash");
-    cluster.delete_for_good("/copy");
-    cluster.sound();
+    cluster.delete_permanently("/copy");
+    cluster.assert_consistent();
     assert_eq!(cluster.layout(ID), [(0, 40), (40, 50)], "the old version names it");
     let trashed = query::trash(&cluster.store, ADA, None, 10).expect("no fault").expect("an account").entries;
     cluster.must(command::RestoreTrashed { user: ADA, file_id: trashed[0].file_id, to: None }.into());
@@ -290,33 +296,33 @@ fn what_is_made_of_pieces_is_named_like_anything_else() {
         lock: None,
     };
     cluster.must(back.into());
-    cluster.sound();
-    cluster.cleared();
-    cluster.assert_nothing_of_parts();
+    cluster.assert_consistent();
+    cluster.assert_clears();
+    cluster.assert_no_part_rows();
 }
 
 /// A reader finds all extents of a deleted content while garbage lingers, and longer with a pin.
 #[test]
-fn a_long_read_of_pieces_is_kept_going() {
+fn pin_keeps_the_pieces_of_a_deleted_file() {
     let mut cluster = Cluster::for_parts();
     cluster.in_parts(ID, "/a", &[(1, 40), (2, 50)]);
     let linger = query::policy(&cluster.store).expect("no fault").garbage_linger_ms;
     cluster.must(command::PinContent { user: ADA, content_id: ID, ttl_ms: 2 * linger }.into());
-    cluster.delete_for_good("/a");
-    cluster.upkeep();
+    cluster.delete_permanently("/a");
+    cluster.run_maintenance();
     cluster.now += linger;
-    cluster.upkeep();
+    cluster.run_maintenance();
     assert_eq!(cluster.layout(ID), [(0, 40), (40, 50)]);
     cluster.must(command::PinContent { user: ADA, content_id: ID, ttl_ms: linger + 1000 }.into());
     cluster.now += 3 * linger;
-    cluster.upkeep();
+    cluster.run_maintenance();
     cluster.now += 1000;
-    cluster.upkeep();
+    cluster.run_maintenance();
     assert_eq!(cluster.layout(ID), []);
     assert_eq!(cluster.erasable(), 4, "at once: they have lingered with the whole");
-    cluster.assert_nothing_of_parts();
+    cluster.assert_no_part_rows();
     let gone = command::PinContent { user: ADA, content_id: ID, ttl_ms: 2000 };
-    assert_eq!(cluster.run(gone.into()).map_err(|no| no.kind), Err(RejectionKind::NotFound));
+    assert_eq!(cluster.run(gone.into()).map_err(|rejection| rejection.kind), Err(RejectionKind::NotFound));
 }
 
 /// The upload is aborted, abandoned, or abandoned during its completion.
@@ -330,7 +336,7 @@ fn parts_end_with_their_upload() {
         cluster.put_large(ID, 40, &[64, 64]);
         match how {
             0 => {
-                cluster.twice_done(end(ID));
+                cluster.run_twice(end(ID));
             }
             1 => cluster.now += HOUR,
             _ => {
@@ -339,38 +345,41 @@ fn parts_end_with_their_upload() {
                 cluster.must(complete.into());
                 let add = cluster.pieces_command(ID, &list, 7);
                 cluster.must(add.into());
-                assert_eq!(cluster.kind(end(ID)), RejectionKind::ChangeUnderWay);
+                assert_eq!(cluster.rejection_kind(end(ID)), RejectionKind::ChangeUnderWay);
                 cluster.now += HOUR;
-                cluster.upkeep();
-                assert!(cluster.judge(ID, &list).is_ok(), "it has a day from there");
+                cluster.run_maintenance();
+                assert!(cluster.validate_parts(ID, &list).is_ok(), "it has a day from there");
                 cluster.now += DAY - HOUR;
             }
         }
-        cluster.upkeep();
+        cluster.run_maintenance();
         assert_eq!(cluster.usage_of(ADA), (0, 0, 0));
-        assert_eq!(cluster.judge(ID, &list_of(&numbers)).map_err(|no| no.0), Err(RejectionKind::NotFound));
+        assert_eq!(
+            cluster.validate_parts(ID, &list_of(&numbers)).map_err(|rejection| rejection.0),
+            Err(RejectionKind::NotFound)
+        );
         let late = cluster.part(ID, 3, 20);
-        assert_eq!(cluster.kind(late), RejectionKind::NotFound);
+        assert_eq!(cluster.rejection_kind(late), RejectionKind::NotFound);
         cluster.now += HOUR;
-        cluster.upkeep();
-        cluster.assert_nothing_of_parts();
+        cluster.run_maintenance();
+        cluster.assert_no_part_rows();
         assert_eq!(rows(&cluster, Table::Placements), 0);
         assert_eq!(cluster.erasable(), 2 * 32);
     }
 }
 
 impl Cluster {
-    fn twice_done(&mut self, command: Command) {
+    fn run_twice(&mut self, command: Command) {
         self.must(command.clone());
-        self.sound();
+        self.assert_consistent();
         self.must(command);
-        self.sound();
+        self.assert_consistent();
     }
 }
 
 /// The copies of parts are repaired, and a part at risk is reported under its file.
 #[test]
-fn pieces_are_repaired_and_walked_like_any_extent() {
+fn pieces_are_repaired_and_swept_like_any_extent() {
     let mut cluster = Cluster::for_parts();
     cluster.server(3);
     cluster.in_parts(ID, "/a", &[(1, 40), (2, 50)]);
@@ -383,9 +392,9 @@ fn pieces_are_repaired_and_walked_like_any_extent() {
         incarnation: None,
     };
     cluster.must(down.into());
-    cluster.sound();
+    cluster.assert_consistent();
     assert!(query::losses(&cluster.store).expect("no fault") > losses);
-    let at_risk = query::at_risk(&cluster.store, query::Viewer::Admin).expect("no fault");
+    let at_risk = query::at_risk(&cluster.store, query::StatusViewer::Admin).expect("no fault");
     let named: Vec<_> = at_risk.iter().map(|risk| risk.name.as_ref().map(|(_, path)| path.to_string())).collect();
     assert_eq!(named, [Some("/a".to_owned())], "an upload is no file yet");
     // An upload cannot be finished if its copies were checked before the loss.
@@ -396,33 +405,33 @@ fn pieces_are_repaired_and_walked_like_any_extent() {
     let add = cluster.pieces_command(id, &list, 250);
     cluster.must(add.into());
     let stale = command::FinishUpload { losses, ..cluster.finish_parts_command(id, 5) };
-    assert_eq!(cluster.kind(stale), RejectionKind::StaleReceipt);
+    assert_eq!(cluster.rejection_kind(stale), RejectionKind::StaleReceipt);
     let finish = cluster.finish_parts_command(id, 5);
     cluster.must(finish.into());
-    cluster.sound();
+    cluster.assert_consistent();
 }
 
 /// Another user's upload is reported as not found.
 #[test]
-fn parts_are_their_users() {
+fn parts_are_private_to_their_user() {
     let mut cluster = Cluster::for_parts();
     cluster.must(begin(ID, to("/a")).into());
     cluster.put(ID, &[(1, 40)]);
     let part = command::PutPart { user: BOB, ..cluster.part(ID, 1, 40) };
-    assert_eq!(cluster.kind(part), RejectionKind::NotFound);
+    assert_eq!(cluster.rejection_kind(part), RejectionKind::NotFound);
     let list = list_of(&[(1, 40)]);
     let complete = command::CompleteParts { user: BOB, ..cluster.complete_command(ID, &list) };
-    assert_eq!(cluster.kind(complete), RejectionKind::NotFound);
+    assert_eq!(cluster.rejection_kind(complete), RejectionKind::NotFound);
     let add = command::AddPieces { user: BOB, ..cluster.pieces_command(ID, &list, 250) };
-    assert_eq!(cluster.kind(add), RejectionKind::NotFound);
+    assert_eq!(cluster.rejection_kind(add), RejectionKind::NotFound);
     let finish = command::FinishUpload { user: BOB, ..cluster.finish_parts_command(ID, 40) };
-    assert_eq!(cluster.kind(finish), RejectionKind::NotFound);
+    assert_eq!(cluster.rejection_kind(finish), RejectionKind::NotFound);
     cluster.must(command::EndUpload { user: BOB, upload_id: ID }.into());
-    assert!(cluster.judge(ID, &list).is_ok(), "it is still there");
+    assert!(cluster.validate_parts(ID, &list).is_ok(), "it is still there");
     let asked = query::parts(&cluster.store, BOB, ID, None, 10).expect("no fault");
-    assert_eq!(asked.map_err(|no| no.kind), Err(RejectionKind::NotFound));
+    assert_eq!(asked.map_err(|rejection| rejection.kind), Err(RejectionKind::NotFound));
     let begin = command::BeginParts { user: BOB, ..begin(ID, to("/theirs")) };
-    assert_eq!(cluster.kind(begin), RejectionKind::AlreadyExists);
+    assert_eq!(cluster.rejection_kind(begin), RejectionKind::AlreadyExists);
     assert_eq!(cluster.completed(ID, &list), Ok(None));
 }
 

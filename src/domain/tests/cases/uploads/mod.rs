@@ -1,17 +1,17 @@
 //! Multi-extent uploads, from creation to the removal of their last data.
 
 mod bounds;
-mod ends;
+mod expiry;
 pub(crate) mod maintenance;
-mod names;
 mod pins;
 mod reads;
+mod references;
 mod refusals;
 
-use ringmaster_domain::plan::{Observed, Task};
+use ringmaster_domain::plan::{LeaderObservations, MaintenanceTask};
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_domain::response::Stat;
-use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, Operation, PathRef, Policy, Purpose};
+use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, Operation, PathRef, Policy, UploadPurpose};
 use ringmaster_domain::{
     BlobId, ClusterTime, Command, ContentId, Outcome, Proposal, ReadStore, Rejection, RejectionKind, Sha256, Table,
     UserId, command, plan,
@@ -29,11 +29,11 @@ fn hash(bytes: u64) -> Vec<u8> {
     [vec![7; 97], bytes.to_be_bytes().to_vec()].concat()
 }
 
-pub(crate) fn to(path: &str) -> Purpose {
-    Purpose::write(at(path))
+pub(crate) fn to(path: &str) -> UploadPurpose {
+    UploadPurpose::write(at(path))
 }
 
-pub(crate) fn begin(id: ContentId, purpose: Purpose) -> command::BeginUpload {
+pub(crate) fn begin(id: ContentId, purpose: UploadPurpose) -> command::BeginUpload {
     command::BeginUpload {
         user: ADA,
         upload_id: id,
@@ -80,7 +80,7 @@ impl Cluster {
     }
 
     /// A command that appends extents of these sizes to Ada's upload.
-    pub(crate) fn more(&mut self, id: ContentId, sizes: &[u64]) -> command::AddExtents {
+    pub(crate) fn next_extents(&mut self, id: ContentId, sizes: &[u64]) -> command::AddExtents {
         let known = self.upload(id).expect("it is under way");
         let extents: Vec<_> = sizes.iter().map(|size| self.extent(*size)).collect();
         let size = known.size + sizes.iter().sum::<u64>();
@@ -99,7 +99,7 @@ impl Cluster {
 
     pub(crate) fn add(&mut self, id: ContentId, sizes: &[u64]) {
         for sizes in sizes.chunks(40) {
-            let more = self.more(id, sizes);
+            let more = self.next_extents(id, sizes);
             self.must(more.into());
         }
     }
@@ -114,31 +114,31 @@ impl Cluster {
 
     /// Finishes the upload at its current size.
     pub(crate) fn finish(&mut self, id: ContentId) -> Result<Stat, RejectionKind> {
-        let size = self.upload(id).map_err(|no| no.kind)?.size;
+        let size = self.upload(id).map_err(|rejection| rejection.kind)?.size;
         let command = command::FinishUpload { losses: self.losses(), ..finish(id, size) };
         match self.run(command.into()) {
             Ok(Outcome::Stat(stat)) => Ok(*stat),
             Ok(other) => panic!("it was answered {other:?}"),
-            Err(no) => Err(no.kind),
+            Err(rejection) => Err(rejection.kind),
         }
     }
 
     /// Uploads a file as Ada, in extents of these sizes.
-    pub(crate) fn large(&mut self, id: ContentId, path: &str, sizes: &[u64]) -> Stat {
+    pub(crate) fn write_large(&mut self, id: ContentId, path: &str, sizes: &[u64]) -> Stat {
         self.must(begin(id, to(path)).into());
         self.add(id, sizes);
         self.finish(id).expect("it is whole")
     }
 
-    pub(crate) fn kind(&mut self, command: impl Into<Command>) -> RejectionKind {
+    pub(crate) fn rejection_kind(&mut self, command: impl Into<Command>) -> RejectionKind {
         let before = self.store.clone();
-        let kind = self.run(command.into()).expect_err("it is refused").kind;
+        let rejection_kind = self.run(command.into()).expect_err("it is refused").kind;
         assert!(before == self.store, "what was refused took effect");
-        kind
+        rejection_kind
     }
 
     /// Asserts that retrying a command returns `first` and changes nothing.
-    fn again(&mut self, command: impl Into<Command>, first: &Outcome) {
+    fn assert_retry(&mut self, command: impl Into<Command>, first: &Outcome) {
         let before = self.store.clone();
         assert_eq!(self.must(command.into()), *first);
         assert!(before == self.store, "the repeat took effect");
@@ -152,7 +152,7 @@ impl Cluster {
         (usage.bytes, usage.files, own as u64)
     }
 
-    pub(crate) fn delete_for_good(&mut self, path: &str) {
+    pub(crate) fn delete_permanently(&mut self, path: &str) {
         let delete = command::Delete {
             user: ADA,
             file: file(path),
@@ -166,7 +166,7 @@ impl Cluster {
     }
 
     /// Runs all due `Expire` and `Reap` work, and asserts that each step is bounded.
-    pub(crate) fn upkeep(&mut self) {
+    pub(crate) fn run_maintenance(&mut self) {
         while query::due(&self.store, self.time()).expect("no fault") {
             self.must(command::Expire { limit: 500 }.into());
             assert!(self.touched <= 2100, "{}", self.touched);
@@ -175,11 +175,11 @@ impl Cluster {
             self.must(command::Reap { limit: 250, ..Default::default() }.into());
             assert!(self.touched <= 300, "{}", self.touched);
         }
-        self.sound();
+        self.assert_consistent();
     }
 
     /// Deletes everything, lets time pass, and asserts that no content-related rows remain.
-    pub(crate) fn cleared(&mut self) {
+    pub(crate) fn assert_clears(&mut self) {
         for user in [ADA, BOB] {
             let root = FileRef::Path(PathRef { owner: None, path: Default::default() });
             let children = query::list(&self.store, user, &root, None, 1000).expect("no fault").expect("it is there");
@@ -199,11 +199,11 @@ impl Cluster {
             let bounds = command::SetQuota { user, max_bytes: None, max_files: None };
             self.must(bounds.into());
         }
-        self.upkeep();
+        self.run_maintenance();
         self.now += 8 * DAY;
-        self.upkeep();
+        self.run_maintenance();
         self.now += HOUR;
-        self.upkeep();
+        self.run_maintenance();
         let left = [
             Table::Contents,
             Table::Extents,
@@ -223,9 +223,9 @@ impl Cluster {
 
     /// The copies that may be erased now.
     pub(crate) fn erasable(&self) -> usize {
-        let observed = Observed { now: ClusterTime(self.now), room: 100, ..Observed::default() };
+        let observed = LeaderObservations { now: ClusterTime(self.now), room: 100, ..LeaderObservations::default() };
         let planned = plan(&self.store, &observed).expect("no fault");
-        let erased = |task| if let Task::Erase(copies) = task { copies.len() } else { 0 };
+        let erased = |task| if let MaintenanceTask::Erase(copies) = task { copies.len() } else { 0 };
         planned.tasks.into_iter().map(erased).sum()
     }
 }
@@ -250,34 +250,34 @@ fn operation(id: &str) -> Option<Operation> {
 
 /// Each command is repeated, as by a leader that does not know the outcome of its first attempt.
 #[test]
-fn an_upload_becomes_a_file_of_as_many_extents_as_came() {
+fn upload_becomes_a_file_with_the_same_extents() {
     for count in [1, 2, 300] {
         let mut cluster = Cluster::new();
         let command = begin(ID, to("/a/b"));
         let first = cluster.must(command.clone().into());
-        cluster.again(command.clone(), &first);
-        cluster.sound();
+        cluster.assert_retry(command.clone(), &first);
+        cluster.assert_consistent();
         let sizes: Vec<u64> = (1..count).map(|number| 64 * number).chain([7]).collect();
         let mut size = 0;
         for sizes in sizes.chunks(40) {
-            let more = cluster.more(ID, sizes);
+            let more = cluster.next_extents(ID, sizes);
             let outcome = cluster.must(more.clone().into());
             assert!(cluster.touched <= 20 * sizes.len() + 5, "{}", cluster.touched);
             assert!(cluster.reads <= 8 * sizes.len() + 10, "{} for {}", cluster.reads, sizes.len());
             size += sizes.iter().sum::<u64>();
             let Outcome::Upload { upload_id: ID, offset, .. } = outcome else { panic!("{outcome:?}") };
             assert_eq!(offset, size);
-            cluster.again(more, &outcome);
+            cluster.assert_retry(more, &outcome);
             let again = cluster.must(command.clone().into());
             assert_eq!(again, outcome, "who begins again hears how far it has come");
             assert_eq!(cluster.usage_of(ADA), (size, 0, 1), "it counts for who sends it");
-            cluster.sound();
+            cluster.assert_consistent();
         }
         let finish = command::FinishUpload { losses: 0, ..finish(ID, size) };
         let proposal = Proposal { operation: operation("put"), ..Proposal::new(finish.clone().into()) };
         let Ok(Outcome::Stat(stat)) = cluster.propose(proposal.clone()) else { panic!("it is whole") };
         assert!(cluster.touched <= 30 && cluster.reads <= 30, "{} {}", cluster.touched, cluster.reads);
-        cluster.sound();
+        cluster.assert_consistent();
         let Ok(Outcome::Stat(again)) = cluster.propose(proposal) else { panic!("the repeat hears the same") };
         let content = stat.content.clone().expect("a file");
         let told = again.content.expect("a file");
@@ -298,9 +298,9 @@ fn an_upload_becomes_a_file_of_as_many_extents_as_came() {
         assert_eq!(cluster.usage_of(ADA), (size, 1, 0));
 
         // The upload is finished.
-        assert_eq!(cluster.kind(begin(ID, to("/other"))), RejectionKind::AlreadyExists);
-        assert_eq!(cluster.kind(finish), RejectionKind::NotFound);
-        cluster.again(end(ID), &Outcome::Progress { rows: 0, more: false });
+        assert_eq!(cluster.rejection_kind(begin(ID, to("/other"))), RejectionKind::AlreadyExists);
+        assert_eq!(cluster.rejection_kind(finish), RejectionKind::NotFound);
+        cluster.assert_retry(end(ID), &Outcome::Progress { rows: 0, more: false });
         let late = command::AddExtents {
             user: ADA,
             upload_id: ID,
@@ -311,72 +311,72 @@ fn an_upload_becomes_a_file_of_as_many_extents_as_came() {
             tail: Vec::new(),
             length: None,
         };
-        assert_eq!(cluster.kind(late), RejectionKind::NotFound);
-        cluster.sound();
-        cluster.cleared();
+        assert_eq!(cluster.rejection_kind(late), RejectionKind::NotFound);
+        cluster.assert_consistent();
+        cluster.assert_clears();
         assert_eq!(rows(&cluster, Table::Garbage), 2 * count as usize);
     }
 }
 
 #[test]
-fn a_file_without_bytes_has_one_extent_without_bytes() {
+fn empty_file_has_one_empty_extent() {
     let mut cluster = Cluster::new();
     cluster.must(command::BeginUpload { length: Some(0), ..begin(ID, to("/a")) }.into());
-    assert_eq!(cluster.kind(finish(ID, 0)), RejectionKind::VersionConflict, "nothing has come");
-    let more = cluster.more(ID, &[0]);
+    assert_eq!(cluster.rejection_kind(finish(ID, 0)), RejectionKind::VersionConflict, "nothing has come");
+    let more = cluster.next_extents(ID, &[0]);
     let outcome = cluster.must(more.clone().into());
-    cluster.sound();
-    cluster.again(more, &outcome);
-    let more = cluster.more(ID, &[0]);
-    assert_eq!(cluster.kind(more), RejectionKind::InvalidRequest);
+    cluster.assert_consistent();
+    cluster.assert_retry(more, &outcome);
+    let more = cluster.next_extents(ID, &[0]);
+    assert_eq!(cluster.rejection_kind(more), RejectionKind::InvalidRequest);
     let stat = cluster.finish(ID).expect("it is whole");
     assert_eq!(stat.content.map(|content| (content.size, content.extents)), Some((0, 1)));
     let found = query::extents(&cluster.store, ID, 0, 10).expect("no fault");
     assert_eq!(found.len(), 1);
-    cluster.sound();
-    cluster.cleared();
+    cluster.assert_consistent();
+    cluster.assert_clears();
 }
 
 /// A remainder that is too short for an extent is stored until more data arrives.
 #[test]
-fn a_tail_is_kept_and_taken_in() {
+fn tail_is_stored_until_the_next_extent() {
     let mut cluster = Cluster::new();
     cluster.must(begin(ID, to("/a")).into());
     let tail = |cluster: &mut Cluster, bytes: usize| {
-        let more = cluster.more(ID, &[]);
+        let more = cluster.next_extents(ID, &[]);
         command::AddExtents { tail: vec![5; bytes], ..more }
     };
     let kept = tail(&mut cluster, 5);
     let outcome = cluster.must(kept.clone().into());
-    cluster.again(kept.clone(), &outcome);
-    cluster.sound();
+    cluster.assert_retry(kept.clone(), &outcome);
+    cluster.assert_consistent();
     assert_eq!(cluster.upload(ID).expect("it is under way").offset(), 5);
     assert_eq!(cluster.usage_of(ADA), (0, 0, 1), "a few bytes in a row do not count");
-    assert_eq!(cluster.kind(finish(ID, 0)), RejectionKind::VersionConflict);
-    assert_eq!(cluster.kind(finish(ID, 5)), RejectionKind::VersionConflict);
+    assert_eq!(cluster.rejection_kind(finish(ID, 0)), RejectionKind::VersionConflict);
+    assert_eq!(cluster.rejection_kind(finish(ID, 5)), RejectionKind::VersionConflict);
     // The tail can grow, but cannot be skipped.
     let more = tail(&mut cluster, 4);
-    assert_eq!(cluster.kind(more), RejectionKind::InvalidRequest, "five bytes have come");
+    assert_eq!(cluster.rejection_kind(more), RejectionKind::InvalidRequest, "five bytes have come");
     let more = tail(&mut cluster, 0);
-    assert_eq!(cluster.kind(more), RejectionKind::InvalidRequest, "five bytes have come");
+    assert_eq!(cluster.rejection_kind(more), RejectionKind::InvalidRequest, "five bytes have come");
     let more = tail(&mut cluster, 63);
     cluster.must(more.clone().into());
-    assert_eq!(cluster.kind(kept), RejectionKind::VersionConflict, "another attempt has gone on");
-    let more = command::AddExtents { tail: vec![6; 3], ..cluster.more(ID, &[128]) };
+    assert_eq!(cluster.rejection_kind(kept), RejectionKind::VersionConflict, "another attempt has gone on");
+    let more = command::AddExtents { tail: vec![6; 3], ..cluster.next_extents(ID, &[128]) };
     assert_eq!(more.had, 63);
     let outcome = cluster.must(more.clone().into());
-    cluster.again(more, &outcome);
+    cluster.assert_retry(more, &outcome);
     assert_eq!(cluster.upload(ID).expect("it is under way").offset(), 131);
-    let more = cluster.more(ID, &[3]);
+    let more = cluster.next_extents(ID, &[3]);
     cluster.must(more.into());
     let stat = cluster.finish(ID).expect("it is whole");
     assert_eq!(stat.content.map(|content| (content.size, content.extents)), Some((131, 2)));
-    cluster.sound();
-    cluster.cleared();
+    cluster.assert_consistent();
+    cluster.assert_clears();
 }
 
 #[test]
-fn what_a_user_sends_is_listed() {
+fn lists_a_users_uploads() {
     let mut cluster = Cluster::new();
     for number in 0..5 {
         let purpose = to(&format!("/{number}"));
@@ -398,9 +398,9 @@ fn what_a_user_sends_is_listed() {
         assert_eq!(found, [(0, 0, 0), (1, 64, 1), (2, 128, 2), (3, 0, 0), (4, 64, 1)], "{limit} a page");
     }
     let theirs = query::upload(&cluster.store, BOB, ContentId(1)).expect("no fault");
-    assert_eq!(theirs.map_err(|no| no.kind), Err(RejectionKind::NotFound));
-    cluster.sound();
-    cluster.cleared();
+    assert_eq!(theirs.map_err(|rejection| rejection.kind), Err(RejectionKind::NotFound));
+    cluster.assert_consistent();
+    cluster.assert_clears();
 }
 
 fn blobs(cluster: &Cluster, id: ContentId) -> Vec<(u64, BlobId)> {

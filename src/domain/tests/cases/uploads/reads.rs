@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use ringmaster_domain::{ContentId, ExtentAt, MemoryStore, ReadStore, Table, command, query};
 
 use super::{ID, begin, rows, to};
-use crate::cases::cluster::{ADA, Cluster, Counted, file};
+use crate::cases::cluster::{ADA, Cluster, CountingStore, file};
 
 /// The offsets and sizes of all extents of a content.
 fn all(store: &MemoryStore, id: ContentId) -> Vec<(u64, u64)> {
@@ -19,7 +19,7 @@ fn all(store: &MemoryStore, id: ContentId) -> Vec<(u64, u64)> {
 
 /// Compares the result of `query::extents` at an offset with the known layout.
 fn assert_found(cluster: &Cluster, known: &[(u64, u64)], offset: u64, limit: usize) {
-    let counted = Counted::new(&cluster.store);
+    let counted = CountingStore::new(&cluster.store);
     let found = query::extents(&counted, ID, offset, limit).expect("no fault");
     let found: Vec<_> = found.iter().map(|found| (found.offset, found.extent.size)).collect();
     let expected: Vec<_> = known.iter().filter(|(start, size)| start + size > offset).take(limit).copied().collect();
@@ -44,7 +44,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_extent_with_a_byte_is_found(
+    fn finds_the_extent_at_any_offset(
         sizes in proptest::collection::vec(size(), 1..80),
         last in proptest::option::of(1..5000_u64),
         offsets in proptest::collection::vec((any::<prop::sample::Index>(), 0..3_u64, any::<u64>()), 40),
@@ -84,7 +84,7 @@ fn the_smallest_extents_are_found_with_few_reads() {
     cluster.must(begin(ID, to("/a")).into());
     cluster.add(ID, &[64; 5000]);
     for offset in (0..5000 * 64).step_by(1237) {
-        let counted = Counted::new(&cluster.store);
+        let counted = CountingStore::new(&cluster.store);
         let found = query::extents(&counted, ID, offset, 1).expect("no fault");
         assert_eq!(found[0].offset, offset / 64 * 64);
         assert!(counted.reads.get() <= 60, "{} reads", counted.reads.get());
@@ -92,9 +92,9 @@ fn the_smallest_extents_are_found_with_few_reads() {
 }
 
 #[test]
-fn of_what_is_gone_or_never_was_nothing_is_found() {
+fn reaped_and_nonexistent_extents_are_not_found() {
     let mut cluster = Cluster::new();
-    cluster.large(ID, "/a", &[64, 64, 7]);
+    cluster.write_large(ID, "/a", &[64, 64, 7]);
     for offset in [135, 136, 1 << 40, u64::MAX] {
         assert_eq!(query::extents(&cluster.store, ID, offset, 10).expect("no fault"), []);
     }
@@ -104,14 +104,14 @@ fn of_what_is_gone_or_never_was_nothing_is_found() {
     assert!(query::extent(&cluster.store, place).expect("no fault").is_some());
     assert!(query::extent(&cluster.store, ExtentAt { offset: 65, ..place }).expect("no fault").is_none());
     // During reaping, exactly the remaining extents are found.
-    cluster.delete_for_good("/a");
+    cluster.delete_permanently("/a");
     assert!(query::extent(&cluster.store, place).expect("no fault").is_none(), "jobs leave the dead alone");
     cluster.now += super::HOUR;
     cluster.must(command::Reap { limit: 1, ..Default::default() }.into());
     assert_eq!(rows(&cluster, Table::Extents), 2);
     assert_eq!(query::extents(&cluster.store, ID, 63, 10).expect("no fault"), []);
     assert_eq!(query::extents(&cluster.store, ID, 64, 10).expect("no fault").len(), 2);
-    cluster.upkeep();
+    cluster.run_maintenance();
     assert_eq!(query::extents(&cluster.store, ID, 64, 10).expect("no fault"), []);
 }
 
@@ -119,7 +119,7 @@ fn of_what_is_gone_or_never_was_nothing_is_found() {
 fn the_extents_of_a_file_are_listed_page_by_page() {
     let mut cluster = Cluster::new();
     let sizes: Vec<u64> = (1..=20).map(|units| units * 64).chain([3]).collect();
-    cluster.large(ID, "/a", &sizes);
+    cluster.write_large(ID, "/a", &sizes);
     for limit in [1, 2, 7, 21, 100] {
         let (mut found, mut cursor) = (Vec::new(), None);
         loop {

@@ -2,8 +2,9 @@
 
 use ringmaster_domain::iam::CannedAcl;
 use ringmaster_domain::rows::{
-    BucketChange, BucketPolicy, Cors, CorsRule, DefaultLock, Effect, Lifecycle, LifecycleRule, ObjectLockMode,
-    ObjectLockSettings, Ownership, Pattern, PatternPart, PublicAccessBlock, Statement, Versioning,
+    BucketChange, BucketPolicy, Cors, CorsRule, DefaultLock, Lifecycle, LifecycleRule, ObjectLockMode,
+    ObjectLockSettings, Ownership, PatternPart, PolicyEffect, PolicyPattern, PolicyStatement, PublicAccessBlock,
+    Versioning,
 };
 use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{Command, FilePath, command};
@@ -63,9 +64,9 @@ fn default_lock(s: &mut Source<'_>) -> DefaultLock {
 
 fn policy(s: &mut Source<'_>) -> BucketPolicy {
     let statement = |s: &mut Source<'_>| {
-        let anything = || vec![Pattern { parts: vec![PatternPart::AnyText] }];
-        Statement {
-            effect: one_of(s, &[Effect::Allow, Effect::Deny]),
+        let anything = || vec![PolicyPattern { parts: vec![PatternPart::AnyText] }];
+        PolicyStatement {
+            effect: one_of(s, &[PolicyEffect::Allow, PolicyEffect::Deny]),
             everybody: s.flag(),
             principals: s.many(Source::user),
             not_principals: s.one_in(8),

@@ -1,6 +1,6 @@
 //! The steps of the lifecycle scan.
 
-use ringmaster_domain::rows::{BucketChange, Expired, Lifecycle, LifecycleCursor, LifecycleDay, LifecycleRule};
+use ringmaster_domain::rows::{BucketChange, ExpiredItem, Lifecycle, LifecycleCursor, LifecycleDay, LifecycleRule};
 use ringmaster_domain::{Command, UserId, Version, command};
 
 use crate::faults::source::Source;
@@ -24,12 +24,12 @@ pub(super) fn apply_lifecycle(s: &mut Source<'_>) -> Command {
     .into()
 }
 
-fn expired(s: &mut Source<'_>) -> Expired {
+fn expired(s: &mut Source<'_>) -> ExpiredItem {
     let (file_id, version) = (s.file(), Version(s.pick(4)));
     match s.pick(4) {
-        0 => Expired::Current { file_id, version },
-        1 => Expired::Noncurrent { file_id, version, successor: Version(s.pick(5)) },
-        2 => Expired::Folder { file_id },
-        _ => Expired::Upload { user: s.user(), upload_id: s.content_id() },
+        0 => ExpiredItem::Current { file_id, version },
+        1 => ExpiredItem::Noncurrent { file_id, version, successor: Version(s.pick(5)) },
+        2 => ExpiredItem::Folder { file_id },
+        _ => ExpiredItem::Upload { user: s.user(), upload_id: s.content_id() },
     }
 }

@@ -1,15 +1,15 @@
 //! The commands of feeds, inodes, patches and leases.
 
-use ringmaster_domain::posix::{ByteRange, ChildRef, Edit, InodeKind, Nanos, PosixChange};
+use ringmaster_domain::posix::{ByteRange, ChildRef, ContentEdit, InodeKind, PosixChange, UnixNanos};
 use ringmaster_domain::rows::{NotificationRule, PatchedFile, RangeLock};
 use ringmaster_domain::terms::{FileRef, NewExtent};
 use ringmaster_domain::{Command, ReadStore, Table, UserId, Version, command, query, slices_digest};
 
 use crate::faults::source::Source;
 
-pub(super) fn command(place: usize, s: &mut Source<'_>) -> Command {
+pub(super) fn command(index: usize, s: &mut Source<'_>) -> Command {
     let (user, file) = if s.flag() { (UserId(1), FileRef::Id(s.file())) } else { (s.user(), s.file_ref()) };
-    match place {
+    match index {
         110 => command::Subscribe { user, file }.into(),
         111 => command::SetNotifications { user, bucket: file, rules: s.many(rule) }.into(),
         112 => command::AdvanceNotifications {
@@ -58,14 +58,14 @@ pub(super) fn command(place: usize, s: &mut Source<'_>) -> Command {
 }
 
 /// Fills in an existing draft, lease or digest, which random values would hardly ever match.
-pub(crate) fn with_live_handles(mut made: Command, store: &dyn ReadStore) -> Command {
+pub(crate) fn with_live_handles(mut generated: Command, store: &dyn ReadStore) -> Command {
     let fill = |table, user: &mut UserId, id: &mut u64| {
         if let Some((key, _)) = store.scan(table, &[], None, 1).expect("no fault").pop() {
             let pair = u128::from_be_bytes(key.try_into().expect("a user and an id"));
             (*user, *id) = (UserId((pair >> 64) as u64), pair as u64);
         }
     };
-    match &mut made {
+    match &mut generated {
         Command::Patch(command::Patch { user, draft: Some(draft), .. })
         | Command::PatchDraft(command::PatchDraft { user, draft, .. })
         | Command::CloseDraft(command::CloseDraft { user, draft }) => fill(Table::Drafts, user, draft),
@@ -82,15 +82,15 @@ pub(crate) fn with_live_handles(mut made: Command, store: &dyn ReadStore) -> Com
         }
         _ => {}
     }
-    made
+    generated
 }
 
 fn child(s: &mut Source<'_>) -> ChildRef {
     ChildRef { parent: s.file(), name: if s.one_in(8) { s.text() } else { s.component() } }
 }
 
-fn time(s: &mut Source<'_>) -> Option<Nanos> {
-    s.maybe(|s| Nanos(s.number().cast_signed()))
+fn time(s: &mut Source<'_>) -> Option<UnixNanos> {
+    s.maybe(|s| UnixNanos(s.number().cast_signed()))
 }
 
 fn attributes(s: &mut Source<'_>) -> PosixChange {
@@ -98,13 +98,21 @@ fn attributes(s: &mut Source<'_>) -> PosixChange {
     PosixChange { mode, uid, gid, atime: time(s), mtime: time(s), ctime: time(s) }
 }
 
-fn edit(s: &mut Source<'_>) -> Edit {
+fn edit(s: &mut Source<'_>) -> ContentEdit {
     let range = |s: &mut Source<'_>| ByteRange { offset: s.number(), length: s.number() };
     let max_size = if s.one_in(8) { s.number() } else { u64::MAX };
     let (extent, append, writes) = (s.extent(), s.number(), if s.flag() { s.many(range) } else { Vec::new() });
     let size = writes.iter().fold(append, |sum, write| sum.saturating_add(write.length));
     let data = if s.one_in(8) { Some(extent) } else { (size > 0).then_some(NewExtent { size, ..extent }) };
-    Edit { truncate: s.maybe(Source::number), extend: s.number(), holes: s.many(range), writes, append, data, max_size }
+    ContentEdit {
+        truncate: s.maybe(Source::number),
+        extend: s.number(),
+        holes: s.many(range),
+        writes,
+        append,
+        data,
+        max_size,
+    }
 }
 
 fn rule(s: &mut Source<'_>) -> NotificationRule {

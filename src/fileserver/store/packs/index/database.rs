@@ -2,16 +2,16 @@
 
 use std::io;
 
-use ringmaster_rocks::Backlog;
+use ringmaster_rocks::RocksBacklog;
 
 /// Keys, each with its new value or `None` to delete it. They are applied in order.
-pub(super) type Batch = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+pub(super) type PackIndexBatch = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 
 /// Receives a key and its value. An error ends the scan.
-pub(super) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), DatabaseError> + 'a;
+pub(super) type PackIndexVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), PackIndexDbError> + 'a;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Access {
+pub(super) enum PackIndexAccess {
     Writable,
     /// For a disk that has no free space. A write fails as on a full disk.
     ReadOnly,
@@ -19,14 +19,14 @@ pub(super) enum Access {
 
 /// Whether a scan leaves its blocks in the cache.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Caching {
+pub(super) enum ScanCaching {
     Fill,
     Bypass,
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(super) struct DatabaseError {
+pub(super) struct PackIndexDbError {
     pub(super) message: String,
     /// The operating system's error, if it is known.
     pub(super) cause: io::Error,
@@ -35,20 +35,26 @@ pub(super) struct DatabaseError {
 }
 
 /// After a failed write, all later ones fail until the database is reopened.
-pub(super) trait Database: Send + Sync {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DatabaseError>;
+pub(super) trait PackIndexDb: Send + Sync {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, PackIndexDbError>;
 
     /// `None` also if it would have to wait for the disk, or fails.
     fn get_cached(&self, key: &[u8]) -> Option<Vec<u8>>;
 
     /// Visits the rows from `start` up to, but not including, `end`, as of one moment. `visit` may write.
-    fn scan(&self, start: &[u8], end: &[u8], caching: Caching, visit: &mut Visitor<'_>) -> Result<(), DatabaseError>;
+    fn scan(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        caching: ScanCaching,
+        visit: &mut PackIndexVisitor<'_>,
+    ) -> Result<(), PackIndexDbError>;
 
     /// Applies a batch atomically, without a sync.
-    fn write(&self, batch: Batch) -> Result<(), DatabaseError>;
+    fn write(&self, batch: PackIndexBatch) -> Result<(), PackIndexDbError>;
 
     /// Makes all earlier writes durable.
-    fn sync(&self) -> Result<(), DatabaseError>;
+    fn sync(&self) -> Result<(), PackIndexDbError>;
 
-    fn backlog(&self) -> Backlog;
+    fn backlog(&self) -> RocksBacklog;
 }

@@ -2,8 +2,8 @@
 //! on a spinning disk.
 //!
 //! ```text
-//! 16 times ff | 2 | blob_id 16   inode 8 | copy_id 16 | size 8 | when it was stored 8
-//! 16 times ff | 3                the bytes of all of them, as they were when the store was closed
+//! 16 times ff | 2 | blob_id 16   inode 8 | copy_id 16 | size 8 | stored at 8
+//! 16 times ff | 3                their total size when the store was closed
 //! ```
 //!
 //! A row is valid only for the file with that inode. It may therefore be written late, or be lost with the index or in
@@ -12,17 +12,17 @@
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
 
-use super::database::{Caching, Database, DatabaseError};
+use super::database::{PackIndexDb, PackIndexDbError, ScanCaching};
 use super::rows::marker;
-use super::{Index, Segments, StoreError};
+use super::{BlobStoreError, PackIndex, SegmentFiles};
 use ringmaster_types::{BlobId, CopyId};
 
-const FILES: [u8; 17] = marker(2);
-const BYTES: [u8; 17] = marker(3);
+const FILES_PREFIX: [u8; 17] = marker(2);
+const TOTAL_BYTES_KEY: [u8; 17] = marker(3);
 
 /// The index row of an unpacked copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super::super) struct FileRow {
+pub(in super::super::super) struct BlobFileRow {
     /// The inode of the data file.
     pub(in super::super::super) inode: u64,
     pub(in super::super::super) copy_id: CopyId,
@@ -30,7 +30,7 @@ pub(in super::super::super) struct FileRow {
     pub(in super::super::super) stored_at_ms: u64,
 }
 
-impl FileRow {
+impl BlobFileRow {
     fn encode(&self) -> Vec<u8> {
         let Self { inode, copy_id, size, stored_at_ms } = self;
         [&inode.to_be_bytes()[..], &copy_id.0.to_be_bytes(), &size.to_be_bytes(), &stored_at_ms.to_be_bytes()].concat()
@@ -46,26 +46,27 @@ impl FileRow {
     }
 }
 
-impl Index {
+impl PackIndex {
     /// The rows of the unpacked copies in a range, in ascending order.
     pub(in super::super) fn files(
         &self,
-        segments: &Segments,
+        segments: &SegmentFiles,
         ids: &RangeInclusive<u128>,
-    ) -> Result<Vec<(BlobId, FileRow)>, StoreError> {
-        self.ask(segments, |db| {
+    ) -> Result<Vec<(BlobId, BlobFileRow)>, BlobStoreError> {
+        self.with_db(segments, |db| {
             let end = [&key(BlobId(*ids.end()))[..], &[0]].concat();
             let mut found = Vec::new();
-            each(db, &key(BlobId(*ids.start())), &end, |blob_id, file| found.push((blob_id, file)))?;
+            scan_files(db, &key(BlobId(*ids.start())), &end, |blob_id, file| found.push((blob_id, file)))?;
             Ok(found)
         })
     }
 
     /// Stores rows, or deletes them for `None`. After a failure, the rows are later derived from the files again.
-    pub(in super::super) fn know_files(&self, files: &[(BlobId, Option<FileRow>)]) {
-        let change = |(blob_id, file): &(BlobId, Option<FileRow>)| (key(*blob_id), file.as_ref().map(FileRow::encode));
-        let kept = self.note(|db| db.write(files.iter().map(change).collect()));
-        if kept.is_none() {
+    pub(in super::super) fn update_file_rows(&self, files: &[(BlobId, Option<BlobFileRow>)]) {
+        let change =
+            |(blob_id, file): &(BlobId, Option<BlobFileRow>)| (key(*blob_id), file.as_ref().map(BlobFileRow::encode));
+        let stored = self.best_effort(|db| db.write(files.iter().map(change).collect()));
+        if stored.is_none() {
             self.losses.fetch_add(1, Ordering::Relaxed);
             self.has_failed_write.store(true, Ordering::Relaxed);
         }
@@ -73,10 +74,10 @@ impl Index {
 
     /// Reopens the database if it still refuses writes since [`Self::update_file_rows`] failed. Nothing else would on a
     /// server that stores no small copies. Call it when the disk has just accepted a write.
-    pub(in super::super) fn resume_writes(&self, segments: &Segments) {
+    pub(in super::super) fn resume_writes(&self, segments: &SegmentFiles) {
         // The row is absent while the store is open, so this write changes nothing.
         if self.has_failed_write.swap(false, Ordering::Relaxed)
-            && self.ask(segments, |db| db.write(vec![(BYTES.into(), None)])).is_err()
+            && self.with_db(segments, |db| db.write(vec![(TOTAL_BYTES_KEY.into(), None)])).is_err()
         {
             self.has_failed_write.store(true, Ordering::Relaxed);
         }
@@ -88,54 +89,59 @@ impl Index {
     }
 
     /// Saves the total size of unpacked copies for the next process, which otherwise has to count them.
-    pub(in super::super) fn leave_bytes(&self, bytes: u64) {
-        self.note(|db| db.write(vec![(BYTES.into(), Some(bytes.to_be_bytes().into()))]));
+    pub(in super::super) fn save_total_bytes(&self, bytes: u64) {
+        self.best_effort(|db| db.write(vec![(TOTAL_BYTES_KEY.into(), Some(bytes.to_be_bytes().into()))]));
     }
 
     /// Reads and deletes the saved total. `None` after an unclean shutdown.
-    pub(in super::super) fn take_bytes(&self) -> Option<u64> {
-        let left = self.note(|db| db.get(&BYTES))??;
-        self.note(|db| db.write(vec![(BYTES.into(), None)]))?;
-        Some(u64::from_be_bytes(left.try_into().ok()?))
+    pub(in super::super) fn take_total_bytes(&self) -> Option<u64> {
+        let saved = self.best_effort(|db| db.get(&TOTAL_BYTES_KEY))??;
+        self.best_effort(|db| db.write(vec![(TOTAL_BYTES_KEY.into(), None)]))?;
+        Some(u64::from_be_bytes(saved.try_into().ok()?))
     }
 
     /// Runs an optional operation. A failure does not reopen the database, which would leave it unreadable on a disk
     /// that refuses writes.
-    pub(super) fn note<T>(&self, note: impl FnOnce(&dyn Database) -> Result<T, DatabaseError>) -> Option<T> {
+    pub(super) fn best_effort<T>(
+        &self,
+        best_effort: impl FnOnce(&dyn PackIndexDb) -> Result<T, PackIndexDbError>,
+    ) -> Option<T> {
         let open = self.open.read();
-        let noted = note(open.db.as_deref()?);
-        noted.inspect_err(|error| tracing::debug!(%error, "an optional update of the index was not stored")).ok()
+        let result = best_effort(open.db.as_deref()?);
+        result.inspect_err(|error| tracing::debug!(%error, "an optional update of the index was not stored")).ok()
     }
 
     /// The unpacked copies stored after `first_ms`, or at most `before_ms` before the last one stored by then.
-    pub(in super::super) fn stored_lately(
+    pub(in super::super) fn recent_files(
         &self,
-        segments: &Segments,
+        segments: &SegmentFiles,
         first_ms: u64,
         before_ms: u64,
-    ) -> Result<Vec<BlobId>, StoreError> {
-        self.ask(segments, |db| {
+    ) -> Result<Vec<BlobId>, BlobStoreError> {
+        self.with_db(segments, |db| {
             let mut newest = 0;
-            each(db, &FILES, &BYTES, |_, FileRow { stored_at_ms: at, .. }| {
+            scan_files(db, &FILES_PREFIX, &TOTAL_BYTES_KEY, |_, BlobFileRow { stored_at_ms: at, .. }| {
                 newest = if at <= first_ms { newest.max(at) } else { newest };
             })?;
             let since = newest.saturating_sub(before_ms);
             let mut found = Vec::new();
-            each(db, &FILES, &BYTES, |blob_id, file| found.extend((file.stored_at_ms >= since).then_some(blob_id)))?;
+            scan_files(db, &FILES_PREFIX, &TOTAL_BYTES_KEY, |blob_id, file| {
+                found.extend((file.stored_at_ms >= since).then_some(blob_id))
+            })?;
             Ok(found)
         })
     }
 }
 
 /// Visits the file rows with keys in `start..end`.
-fn each(
-    db: &dyn Database,
+fn scan_files(
+    db: &dyn PackIndexDb,
     start: &[u8],
     end: &[u8],
-    mut visit: impl FnMut(BlobId, FileRow),
-) -> Result<(), DatabaseError> {
-    db.scan(start, end, Caching::Fill, &mut |key, value| {
-        if let (Some(id), Some(file)) = (key.last_chunk(), FileRow::decode(value)) {
+    mut visit: impl FnMut(BlobId, BlobFileRow),
+) -> Result<(), PackIndexDbError> {
+    db.scan(start, end, ScanCaching::Fill, &mut |key, value| {
+        if let (Some(id), Some(file)) = (key.last_chunk(), BlobFileRow::decode(value)) {
             visit(BlobId(u128::from_be_bytes(*id)), file);
         }
         Ok(())
@@ -143,5 +149,5 @@ fn each(
 }
 
 fn key(blob_id: BlobId) -> Vec<u8> {
-    [&FILES[..], &blob_id.0.to_be_bytes()].concat()
+    [&FILES_PREFIX[..], &blob_id.0.to_be_bytes()].concat()
 }

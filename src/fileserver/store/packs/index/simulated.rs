@@ -5,32 +5,36 @@ use std::ops::Bound;
 use std::path::Path;
 
 use super::super::super::disk;
-use super::database::{Access, Batch, Caching, Database, DatabaseError, Visitor};
-use ringmaster_rocks::{Backlog, model};
+use super::database::{PackIndexAccess, PackIndexBatch, PackIndexDb, PackIndexDbError, PackIndexVisitor, ScanCaching};
+use ringmaster_rocks::{RocksBacklog, model};
 
 const TABLE: &str = "default";
 
-struct Simulated {
-    db: model::Database,
-    access: Access,
+struct SimulatedPackIndexDb {
+    db: model::SimulatedDb,
+    access: PackIndexAccess,
 }
 
-pub(super) fn open(dir: &Path, access: Access) -> Result<Box<dyn Database>, DatabaseError> {
+pub(super) fn open(dir: &Path, access: PackIndexAccess) -> Result<Box<dyn PackIndexDb>, PackIndexDbError> {
     let db = match access {
-        Access::Writable => model::Database::open(dir),
-        Access::ReadOnly => model::Database::open_read_only(dir),
+        PackIndexAccess::Writable => model::SimulatedDb::open(dir),
+        PackIndexAccess::ReadOnly => model::SimulatedDb::open_read_only(dir),
     };
-    Ok(Box::new(Simulated { db: db.map_err(classify)?, access }))
+    Ok(Box::new(SimulatedPackIndexDb { db: db.map_err(classify)?, access }))
 }
 
-impl Simulated {
-    fn writable(&self) -> Result<&model::Database, DatabaseError> {
-        if self.access == Access::Writable { Ok(&self.db) } else { Err(classify(ErrorKind::StorageFull.into())) }
+impl SimulatedPackIndexDb {
+    fn writable(&self) -> Result<&model::SimulatedDb, PackIndexDbError> {
+        if self.access == PackIndexAccess::Writable {
+            Ok(&self.db)
+        } else {
+            Err(classify(ErrorKind::StorageFull.into()))
+        }
     }
 }
 
-impl Database for Simulated {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DatabaseError> {
+impl PackIndexDb for SimulatedPackIndexDb {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, PackIndexDbError> {
         Ok(self.get_cached(key))
     }
 
@@ -38,13 +42,19 @@ impl Database for Simulated {
         self.db.get(TABLE, key).map(Vec::from)
     }
 
-    fn scan(&self, start: &[u8], end: &[u8], _: Caching, visit: &mut Visitor<'_>) -> Result<(), DatabaseError> {
+    fn scan(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        _: ScanCaching,
+        visit: &mut PackIndexVisitor<'_>,
+    ) -> Result<(), PackIndexDbError> {
         let rows = self.db.snapshot();
         rows.range(TABLE, Bound::Included(start), Bound::Excluded(end)).try_for_each(|(key, value)| visit(key, value))
     }
 
-    fn write(&self, batch: Batch) -> Result<(), DatabaseError> {
-        let mut changes = model::Batch::default();
+    fn write(&self, batch: PackIndexBatch) -> Result<(), PackIndexDbError> {
+        let mut changes = model::ModelBatch::default();
         for (key, value) in batch {
             match value {
                 Some(value) => changes.put(TABLE, key, value),
@@ -54,16 +64,16 @@ impl Database for Simulated {
         self.writable()?.write(changes).map_err(classify)
     }
 
-    fn sync(&self) -> Result<(), DatabaseError> {
+    fn sync(&self) -> Result<(), PackIndexDbError> {
         self.writable()?.sync().map_err(classify)
     }
 
-    fn backlog(&self) -> Backlog {
-        Backlog::default()
+    fn backlog(&self) -> RocksBacklog {
+        RocksBacklog::default()
     }
 }
 
-fn classify(cause: io::Error) -> DatabaseError {
+fn classify(cause: io::Error) -> PackIndexDbError {
     let is_damage = disk::is_damage(&cause) || matches!(cause.kind(), ErrorKind::InvalidData | ErrorKind::NotFound);
-    DatabaseError { message: cause.to_string(), cause, is_damage }
+    PackIndexDbError { message: cause.to_string(), cause, is_damage }
 }

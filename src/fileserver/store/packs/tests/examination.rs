@@ -8,8 +8,8 @@ use super::*;
 /// Two segments. Returns the folder, the first segment and the copies in each.
 fn two_segments() -> (TempDir, PathBuf, Copies, Copies) {
     let root = TempDir::new().expect("a temporary directory");
-    let first = some(&open(&packs_in(&root)), 1..40);
-    let second = some(&open(&packs_in(&root)), 100..105);
+    let first = put_range(&open(&packs_in(&root)), 1..40);
+    let second = put_range(&open(&packs_in(&root)), 100..105);
     let segment = segments(&packs_in(&root)).remove(0);
     (root, segment, first, second)
 }
@@ -18,7 +18,7 @@ fn packs_in(root: &TempDir) -> PathBuf {
     root.path().join("packs")
 }
 
-fn open_without_index(root: &TempDir) -> Packs {
+fn open_without_index(root: &TempDir) -> PackStore {
     fs::remove_dir_all(packs_in(root).join("index")).expect("removed");
     open(&packs_in(root))
 }
@@ -34,15 +34,15 @@ fn a_segment_that_was_missing_at_a_start_counts_again() {
         let aside = root.path().join("aside");
         fs::rename(&segment, &aside).expect("moved");
         let mut packs = open(&packs_in(&root));
-        holds(&packs, &second);
+        assert_holds(&packs, &second);
         fs::rename(&aside, &segment).expect("moved back");
         if is_restarted {
             drop(packs);
             packs = open(&packs_in(&root));
-            holds(&packs, &both(&first, &second));
+            assert_holds(&packs, &both(&first, &second));
         }
-        clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
-        holds(&packs, &both(&first, &second));
+        compact(&packs, |copy| panic!("{copy:?} is not damaged"));
+        assert_holds(&packs, &both(&first, &second));
         assert!(!segment.exists(), "it is compacted like any other");
     }
 }
@@ -55,9 +55,9 @@ fn a_segment_that_is_put_back_does_not_overrule_newer_copies() {
     let packs = open(&packs_in(&root));
     put_as(&packs, 5, 777, b"repaired");
     fs::rename(&aside, &segment).expect("moved back");
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     first.insert(5, b"repaired".to_vec());
-    holds(&packs, &both(&first, &second));
+    assert_holds(&packs, &both(&first, &second));
 }
 
 #[test]
@@ -66,17 +66,17 @@ fn a_segment_that_was_unreadable_while_the_index_was_rebuilt_is_retained_and_cou
         let (root, segment, first, second) = two_segments();
         let fault = Unreadable::new(&segment, bytes.clone());
         let packs = open_without_index(&root);
-        clear_up(&packs, |_| {});
+        compact(&packs, |_| {});
         assert!(segment.exists() && packs.damaged_segments() == 1, "{bytes:?}");
         drop(packs);
         let packs = open(&packs_in(&root));
-        clear_up(&packs, |_| {});
+        compact(&packs, |_| {});
         assert!(segment.exists() && packs.damaged_segments() == 1, "{bytes:?} after a restart");
 
         drop(fault);
         packs.check_segments().expect("checked");
-        clear_up(&packs, |_| {});
-        holds(&packs, &both(&first, &second));
+        compact(&packs, |_| {});
+        assert_holds(&packs, &both(&first, &second));
         assert!(!segment.exists() && packs.damaged_segments() == 0, "{bytes:?}");
     }
 }
@@ -88,36 +88,36 @@ fn a_half_restored_segment_counts_in_full_once_it_is_complete() {
         let complete = fs::read(&segment).expect("read");
         fs::write(&segment, &complete[..length]).expect("written");
         let packs = open_without_index(&root);
-        clear_up(&packs, |_| {});
+        compact(&packs, |_| {});
         assert!(segment.exists(), "{length} bytes");
         fs::write(&segment, &complete).expect("written");
         drop(packs);
         let packs = open(&packs_in(&root));
         packs.check_segments().expect("checked");
-        clear_up(&packs, |_| {});
-        holds(&packs, &both(&first, &second));
+        compact(&packs, |_| {});
+        assert_holds(&packs, &both(&first, &second));
     }
 }
 
 #[test]
 fn a_retained_segment_is_deleted_only_when_it_is_released() {
     let (root, segment, mut first, second) = two_segments();
-    flip(&segment, HEAD + 5);
+    flip(&segment, HEADER_BYTES + 5);
     first.remove(&1);
     let packs = open_without_index(&root);
     release_segment(&segment, false).expect("it is a segment");
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     assert!(segment.exists() && packs.damaged_segments() == 1);
 
     // The segment that is being written to is never compacted, so only a release could remove it.
-    first.extend(some(&packs, 200..201));
+    first.extend(put_range(&packs, 200..201));
     let sound = segments(&packs_in(&root)).pop().expect("the newest");
     for file in [&segment, &sound] {
         release_segment(file, true).expect("requested");
     }
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     assert!(!segment.exists() && sound.exists() && packs.damaged_segments() == 0);
-    holds(&packs, &both(&first, &second));
+    assert_holds(&packs, &both(&first, &second));
     assert!(release_segment(&segment, true).expect_err("it is gone").to_string().contains("does not exist"));
     let error = release_segment(&packs_in(&root).join("reserve"), true).expect_err("another file");
     assert!(error.to_string().contains("is not a pack segment"), "{error}");
@@ -126,52 +126,52 @@ fn a_retained_segment_is_deleted_only_when_it_is_released() {
 #[test]
 fn a_record_torn_by_a_crash_does_not_retain_its_segment() {
     let dir = TempDir::new().expect("a temporary directory");
-    let mut copies = some(&open(dir.path()), 1..10);
+    let mut copies = put_range(&open(dir.path()), 1..10);
     let segment = segments(dir.path()).remove(0);
     let mut bytes = fs::read(&segment).expect("read");
-    let behind = copies.values().map(|copy| HEAD + copy.len()).sum();
+    let behind = copies.values().map(|copy| HEADER_BYTES + copy.len()).sum();
     bytes.copy_within(..40, behind);
     fs::write(&segment, bytes).expect("written");
     let packs = open(dir.path());
-    copies.extend(some(&packs, 20..22));
-    clear_up(&packs, |_| {});
+    copies.extend(put_range(&packs, 20..22));
+    compact(&packs, |_| {});
     assert!(!segment.exists() && packs.damaged_segments() == 0);
-    holds(&packs, &copies);
+    assert_holds(&packs, &copies);
 }
 
 #[test]
 fn an_older_version_of_a_segment_is_noticed_without_a_scrub() {
     let dir = TempDir::new().expect("a temporary directory");
     let packs = open(dir.path());
-    some(&packs, 1..5);
+    put_range(&packs, 1..5);
     let segment = segments(dir.path()).remove(0);
     let older = fs::read(&segment).expect("read");
-    some(&packs, 5..7);
+    put_range(&packs, 5..7);
     drop(packs);
     fs::write(&segment, older).expect("written");
     let mut damaged = Vec::new();
-    clear_up(&open(dir.path()), |copy| damaged.push(copy.blob_id));
+    compact(&open(dir.path()), |copy| damaged.push(copy.blob_id));
     assert_eq!(damaged, [blob(5), blob(6)]);
 }
 
 #[test]
 fn the_rows_of_an_earlier_release_are_counted_down_as_before() {
     let (root, segment, first, second) = two_segments();
-    open(&packs_in(&root)).index.change_row(1, |live| Live { coverage: None, ..live });
+    open(&packs_in(&root)).index.change_row(1, |live| SegmentUsage { coverage: None, ..live });
     let packs = open(&packs_in(&root));
     assert_eq!(packs.index.live(1).coverage, None);
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     assert!(!segment.exists());
-    holds(&packs, &both(&first, &second));
+    assert_holds(&packs, &both(&first, &second));
 }
 
 #[test]
 fn a_count_that_is_too_low_unlinks_nothing() {
     let (root, _, first, second) = two_segments();
-    open(&packs_in(&root)).index.change_row(1, |live| Live { copies: 0, bytes: 0, length: 0, ..live });
+    open(&packs_in(&root)).index.change_row(1, |live| SegmentUsage { copies: 0, bytes: 0, length: 0, ..live });
     let packs = open(&packs_in(&root));
-    clear_up(&packs, |_| {});
-    holds(&packs, &both(&first, &second));
+    compact(&packs, |_| {});
+    assert_holds(&packs, &both(&first, &second));
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn no_copy_is_acknowledged_into_an_unlinked_segment() {
     fs::remove_file(segments(dir.path()).remove(0)).expect("removed");
     let copy = CopyRecord { blob_id: blob(2), ..packs.head(blob(1)).expect("known").expect("it is there") };
     let outcome = packs.put(&copy, b"first").expect("written");
-    packs.settle(&outcome).expect_err("the file has no name");
+    packs.wait_durable(&outcome).expect_err("the file has no name");
     put(&packs, 3, b"in a new segment");
     assert_eq!(read(&packs, 3), Some(Ok(b"in a new segment".to_vec())));
 }
@@ -194,8 +194,10 @@ fn two_folders_of_segments_are_refused() {
     fs::create_dir(&other).expect("made");
     assert!(read(&open(&packs_in(&root)), 1).is_some_and(|read| read.is_ok()), "an empty one is ignored");
     fs::copy(segment, other.join("00000001")).expect("copied");
-    let error =
-        Packs::open(&packs_in(&root), [0; 16], &crate::store::Fence::default()).err().expect("refused").to_string();
+    let error = PackStore::open(&packs_in(&root), [0; 16], &crate::store::SyncFence::default())
+        .err()
+        .expect("refused")
+        .to_string();
     assert!(error.contains("several segment folders"), "{error}");
 }
 
@@ -207,7 +209,7 @@ fn the_counts_stay_right_when_the_index_is_reopened_during_writes() {
         let (packs, is_done) = (&packs, &is_done);
         let write = move |first: u32| {
             let numbers = (first..first + 2000).take_while(|_| !is_done.load(Ordering::Relaxed));
-            numbers.flat_map(|number| some(packs, number..number + 1)).collect::<Copies>()
+            numbers.flat_map(|number| put_range(packs, number..number + 1)).collect::<Copies>()
         };
         let writers: Vec<_> = (0..4).map(|thread| scope.spawn(move || write(thread * 2000))).collect();
         for _ in 0..20 {
@@ -217,7 +219,7 @@ fn the_counts_stay_right_when_the_index_is_reopened_during_writes() {
         is_done.store(true, Ordering::Relaxed);
         writers.into_iter().flat_map(|writer| writer.join().expect("no panic")).collect::<Copies>()
     });
-    holds(&packs, &copies);
+    assert_holds(&packs, &copies);
 }
 
 #[test]
@@ -237,8 +239,8 @@ fn the_newest_segment_counts_again_when_it_is_put_back_after_the_index_was_rebui
     fs::rename(&newest, &aside).expect("moved");
     let packs = open_without_index(&root);
     fs::rename(&aside, &newest).expect("moved back");
-    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
-    holds(&packs, &both(&first, &second));
+    compact(&packs, |copy| panic!("{copy:?} is not damaged"));
+    assert_holds(&packs, &both(&first, &second));
 }
 
 #[test]
@@ -246,10 +248,10 @@ fn the_index_takes_writes_again_without_a_small_copy() {
     let root = TempDir::new().expect("a temporary directory");
     let packs = open(&packs_in(&root));
     packs.index.refuse_writes();
-    packs.know_files(&[(BlobId(1), None)]);
+    packs.update_file_rows(&[(BlobId(1), None)]);
     assert_eq!(packs.losses(), 1);
     packs.resume_index_writes();
-    packs.know_files(&[(BlobId(1), None)]);
+    packs.update_file_rows(&[(BlobId(1), None)]);
     assert_eq!(packs.losses(), 1);
 }
 
@@ -263,8 +265,8 @@ fn segments_that_were_absent_together_with_the_index_do_not_overrule_newer_copie
     put_as(&packs, 100, 777, b"repaired");
     second.insert(100, b"repaired".to_vec());
     absent.iter().zip(contents).for_each(|(segment, bytes)| fs::write(segment, bytes).expect("restored"));
-    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
-    holds(&packs, &both(&first, &second));
+    compact(&packs, |copy| panic!("{copy:?} is not damaged"));
+    assert_holds(&packs, &both(&first, &second));
 }
 
 #[test]
@@ -287,16 +289,16 @@ fn a_deleted_copy_that_came_back_with_its_segment_survives_a_rebuild_of_the_inde
     fs::rename(&segment, &aside).expect("moved");
     let packs = open_without_index(&root);
     fs::rename(&aside, &segment).expect("moved back");
-    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+    compact(&packs, |copy| panic!("{copy:?} is not damaged"));
     assert!(read(&packs, 1).is_some());
     drop(packs);
     let packs = open_without_index(&root);
-    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+    compact(&packs, |copy| panic!("{copy:?} is not damaged"));
     assert!(read(&packs, 1).is_some());
 }
 
 /// Blob 5 has an old copy in segment 1 and a newer one in segment 2, which is unreadable while the index is rebuilt.
-fn newer_copy_unreadable() -> (TempDir, Packs, Unreadable) {
+fn newer_copy_unreadable() -> (TempDir, PackStore, Unreadable) {
     let root = TempDir::new().expect("a temporary directory");
     put_as(&open(&packs_in(&root)), 5, 1, b"old");
     put_as(&open(&packs_in(&root)), 5, 2, b"new");
@@ -309,18 +311,18 @@ fn newer_copy_unreadable() -> (TempDir, Packs, Unreadable) {
 #[test]
 fn compaction_moves_no_copy_past_an_unreadable_segment() {
     let (_root, packs, fault) = newer_copy_unreadable();
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     drop(fault);
     packs.check_segments().expect("checked");
-    clear_up(&packs, |_| {});
+    compact(&packs, |_| {});
     assert_eq!(read(&packs, 5), Some(Ok(b"new".to_vec())));
 }
 
 #[test]
-fn an_unreadable_segment_does_not_hold_up_compaction_when_space_is_scarce() {
+fn unreadable_segment_does_not_block_compaction_when_space_is_scarce() {
     let (root, packs, _fault) = newer_copy_unreadable();
     let oldest = segments(&packs_in(&root)).remove(0);
-    while packs.clear_up(&disk_with(DISK / 20), |_| (), |_| {}).expect("cleared up") {}
+    while packs.compact(&disk_with(DISK / 20), |_| (), |_| {}).expect("cleared up") {}
     assert!(!oldest.exists());
 }
 
@@ -352,14 +354,14 @@ fn verify_before_an_unreadable_deletion(is_examined: bool) {
         if is_examined {
             store.finish_recovery().unwrap();
         } else {
-            while store.packs.index.make(&store.packs.segments).unwrap() {}
+            while store.packs.index.rebuild(&store.packs.segments).unwrap() {}
         }
         store
     };
     let fault = Unreadable::new(segments(&packs).last().unwrap(), 0..u64::MAX);
     let store = without_index(is_examined);
-    store.reaffirm(&store.head(blob).unwrap()).unwrap();
+    store.rewrite_if_at_risk(&store.head(blob).unwrap()).unwrap();
     store.close();
     drop(fault);
-    assert_eq!(without_index(true).read(blob).unwrap().all().unwrap(), &b"revived"[..]);
+    assert_eq!(without_index(true).read(blob).unwrap().read_to_end().unwrap(), &b"revived"[..]);
 }

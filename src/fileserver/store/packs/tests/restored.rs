@@ -29,7 +29,7 @@ fn a_deleted_copy_that_returns_is_rewritten_even_after_a_restart() {
 
     let packs = open(dir);
     assert!(packs.may_be_overruled(blob(1)).expect("known"), "a verification would not rewrite it");
-    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
+    compact(&packs, |copy| panic!("{copy:?} is not damaged"));
     assert!(!segment.exists() && !packs.may_be_overruled(blob(1)).expect("known"));
     drop(packs);
     fs::remove_dir_all(dir.join("index")).expect("removed");
@@ -43,33 +43,33 @@ fn restore_slowly(length: usize, free: u64) {
     let packs = open(dir);
     put_as(&packs, 5, 1, b"old");
     put_as(&packs, 5, 2, b"new");
-    let mut copies = some(&packs, 6..9);
+    let mut copies = put_range(&packs, 6..9);
     copies.insert(5, b"new".to_vec());
     drop(packs);
     let (segment, complete) = take_first_segment(dir);
-    copies.extend(some(&open(dir), 20..21));
+    copies.extend(put_range(&open(dir), 20..21));
 
     let mut file = fs::File::create(&segment).expect("created");
     file.write_all(&complete[..length]).expect("written");
     let compacted = || {
         let packs = open(dir);
-        while packs.clear_up(&disk_with(free), |_| (), |_| {}).expect("cleared up") {}
+        while packs.compact(&disk_with(free), |_| (), |_| {}).expect("cleared up") {}
         packs
     };
     drop(compacted());
     let packs = compacted();
     file.write_all(&complete[length..]).expect("written");
-    clear_up(&packs, |copy| panic!("{copy:?} is not damaged"));
-    holds(&packs, &copies);
+    compact(&packs, |copy| panic!("{copy:?} is not damaged"));
+    assert_holds(&packs, &copies);
     assert!(!segment.exists() && packs.damaged_segments() == 0);
 }
 
 #[test]
 fn a_segment_that_is_restored_up_to_the_end_of_a_record_is_not_unlinked() {
-    restore_slowly(HEAD + 3, DISK);
+    restore_slowly(HEADER_BYTES + 3, DISK);
 }
 
 #[test]
 fn scarce_space_moves_no_replaced_copy_out_of_a_partly_restored_segment() {
-    restore_slowly(HEAD + 50, DISK / 20);
+    restore_slowly(HEADER_BYTES + 50, DISK / 20);
 }
