@@ -1,10 +1,10 @@
 //! Keeps log filters such as `ringmaster::consensus=debug` working.
 //!
-//! The target of a log line is its module path, which starts with the name of its crate (`ringmaster_consensus`). Filters
-//! in users' configuration files name the paths of release 33ec411, which was a single crate. Both spellings match.
+//! The target of a log line is its module path, which starts with the name of its crate (`ringmaster_consensus`).
+//! Filters in users' configuration files name the paths of release 33ec411, which was a single crate. Both spellings
+//! match.
 
-/// The released path of each module that logs, and its current path. The longest matching entry applies. Add an entry
-/// when you move or rename such a module.
+/// The path of each logging module in release 0.1.0, and its path in 0.2.0. The longest matching entry applies.
 const MOVED: &[(&str, &str)] = &[
     ("ringmaster::cli", "ringmaster_cli"),
     ("ringmaster::client", "ringmaster_client"),
@@ -51,24 +51,37 @@ const MOVED: &[(&str, &str)] = &[
     ("ringmaster::trust", "ringmaster_trust"),
 ];
 
+/// Logging modules that moved after 0.2.0, and their current paths. Add an entry when you move or rename such a module.
+const RENAMED: &[(&str, &str)] = &[
+    ("ringmaster_directory::transfer::places", "ringmaster_directory::transfer::locations"),
+    ("ringmaster_fileserver::joining", "ringmaster_fileserver::enrollment"),
+    ("ringmaster_fileserver::stock", "ringmaster_fileserver::startup_scan"),
+    ("ringmaster_fileserver::store::growing", "ringmaster_fileserver::store::file_writer"),
+];
+
 /// Returns `filter` with directives for the current paths of all modules that it selects by their released paths.
 pub(crate) fn translate(filter: &str) -> String {
+    apply_moves(&apply_moves(filter, "ringmaster:", MOVED), "ringmaster_", RENAMED)
+}
+
+fn apply_moves(filter: &str, prefix: &str, moves: &[(&str, &str)]) -> String {
     // A directive is `target[span{field=value}]=level`, where every part is optional.
     let released: Vec<(&str, &str)> = filter
         .split(',')
         .map(str::trim)
-        .filter(|directive| directive.starts_with("ringmaster:"))
+        .filter(|directive| directive.starts_with(prefix))
         .map(|directive| directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len())))
         .collect();
     let mut added = Vec::new();
-    for (old, new) in MOVED {
-        // Targets match by prefix and the longest wins. Of two equal directives the later wins, so order them by length.
+    for (old, new) in moves {
+        // Targets match by prefix and the longest wins. Of two equal directives the later wins, so order them by
+        // length.
         let mut covering: Vec<_> = released.iter().filter(|(target, _)| old.starts_with(target)).collect();
         covering.sort_by_key(|(target, _)| target.len());
         added.extend(covering.into_iter().map(|(_, rest)| format!("{new}{rest}")));
     }
     for (target, rest) in &released {
-        let within = MOVED.iter().filter(|(old, _)| target.starts_with(old)).max_by_key(|(old, _)| old.len());
+        let within = moves.iter().filter(|(old, _)| target.starts_with(old)).max_by_key(|(old, _)| old.len());
         added.extend(within.map(|(old, new)| format!("{new}{}{rest}", &target[old.len()..])));
     }
     // The user's own directives come last, so that one with a current path wins over a translated one.
@@ -102,6 +115,12 @@ mod tests {
             ("info,ringmaster::consensus::log=debug", "ringmaster_consensus::apply", LevelFilter::INFO),
             ("info,ringmaster::doors::http=debug", "ringmaster_api::http::finish", LevelFilter::DEBUG),
             ("info,ringmaster::doors", "ringmaster_api::s3", LevelFilter::TRACE),
+            ("warn,ringmaster::fileserver::stock=debug", "ringmaster_fileserver::startup_scan", LevelFilter::DEBUG),
+            (
+                "ringmaster_fileserver::stock=off,ringmaster_fileserver",
+                "ringmaster_fileserver::startup_scan",
+                LevelFilter::OFF,
+            ),
             ("warn,ringmaster=debug", scheduler, LevelFilter::DEBUG),
             ("warn,ringmaster::directory::replication=debug", scheduler, LevelFilter::DEBUG),
             ("warn,ringmaster::directory::welcome=error", setup_code, LevelFilter::ERROR),
@@ -116,7 +135,7 @@ mod tests {
     #[test]
     fn every_current_path_is_a_module() {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("src");
-        for (_, new) in MOVED {
+        for (_, new) in MOVED.iter().chain(RENAMED) {
             let path = crates.join(new.trim_start_matches("ringmaster_").replace("::", "/"));
             assert!(path.is_dir() || path.with_extension("rs").is_file(), "{new} has moved: update its entry");
         }
