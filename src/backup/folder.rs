@@ -24,7 +24,8 @@ const EXPECTED_NAMES: [&str; 7] = ["backup.json", "blobs", "indexes", "latest", 
 const PRIVATE_MODE: u32 = 0o700;
 /// Locked by the one process that writes.
 const WRITER_LOCK: &str = "lock";
-/// Readers take a shared lock and a sweep an exclusive one, so that no file vanishes while it is read.
+/// Readers lock this file in shared mode. A sweep, which removes old backups, locks it exclusively, so that no file
+/// vanishes while it is read.
 const READERS_LOCK: &str = "readers";
 
 /// A folder with the backups of one cluster.
@@ -241,7 +242,8 @@ impl BackupFolder {
         let known = match read_text(&path) {
             Ok(text) => {
                 let named = self.indexes().join(text.trim_end_matches('\n'));
-                // If it is not a regular file, opening it reports what it is.
+                // The newest index is not checked here. If it is not a regular file, opening it later fails with a more
+                // precise error.
                 named == newest || (all.contains(&named) && fs::is_file(&named))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => older == 0,

@@ -1,4 +1,6 @@
-//! The trees of patched contents in an index: which contents a restore needs, and which share the damage of another.
+//! Handles patched contents in a backup index. A *content* is the data of a file version. A *patched* content results
+//! from a partial write, and is a tree whose nodes reference slices of other contents. This module finds the contents
+//! that a restore needs, and the nodes that are affected by a damaged content.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +10,14 @@ use ringmaster_domain::rows::{Content, ContentLayout, Draft, FileVersion};
 use ringmaster_domain::{ContentId, FileId, Table, query};
 use ringmaster_types::record::Record as _;
 
-/// The contents on which a tree node holds a reference, once for each. Other contents have none.
+/// The contents that a tree node references, with one item per reference. It is empty if `content` is not a tree node.
 fn children(content: &Content) -> impl Iterator<Item = ContentId> {
     let slices = if let ContentLayout::Slices(node) = &content.layout { &node.slices[..] } else { &[] };
     slices.iter().map(|slice| slice.content_id)
 }
 
-/// Calls `visit` with the key and value of every tree node that a restore sends. A node follows the nodes below it.
+/// Calls `visit` with the key and value of every tree node that a restore sends. Children are visited before their
+/// parents.
 ///
 /// # Errors
 /// When the index cannot be read, and those of `visit`.
@@ -31,7 +34,7 @@ pub fn each_node(
     })
 }
 
-/// The live tree nodes above damaged contents, each with one of those contents.
+/// Maps each live tree node that references a damaged content, directly or through other nodes, to one such content.
 ///
 /// # Errors
 /// When the index cannot be read.
@@ -49,8 +52,9 @@ pub fn damaged_nodes(
     Ok(nodes)
 }
 
-/// The contents that only dead tree nodes, drafts and skipped versions keep. A restore must leave them out, because
-/// nothing would ever release them. Memory grows with the references that are dropped, not with the index.
+/// The contents that are referenced only by dead tree nodes, by drafts (unpublished changes to a file) or by skipped
+/// versions. A restore must leave them out, because nothing would ever release them. Memory grows with the references
+/// that are dropped, not with the index.
 ///
 /// # Errors
 /// When the index cannot be read.

@@ -63,7 +63,7 @@ pub fn find_extents(
     let mut has_unindexed_blobs = indexes.is_empty();
     for path in indexes.iter().rev() {
         if let Err(error) = search.in_index(path) {
-            // The advice after the first clause is about restores.
+            // Remove the advice from the message, because it applies to restores and not to this search.
             let cause = error.to_string().replace(&format!(": {}", super::DAMAGE_ADVICE), "");
             search.matches.damage.insert(cause);
             has_unindexed_blobs = true;
@@ -132,8 +132,8 @@ impl BackupExtentSearch<'_> {
             }
             Ok(())
         })?;
-        // Another cluster may have cut the same content into other extents. A restore does so too, but keeps the
-        // content's id.
+        // The backup may split the same content into different extents, so also search by content. Another cluster's
+        // content is matched by its digest. A restored cluster may have new extents too, but keeps the content ids.
         let by_id = self.missing_by(|extent| extent.at.content_id);
         let by_content_digest = self.missing_by(|extent| extent.content_sha256);
         index.each(Table::Contents, |key, value| {

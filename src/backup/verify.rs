@@ -75,7 +75,8 @@ pub struct BackupVerifyReport {
     pub faults: Vec<BackupFileFault>,
     /// The total number of affected files and old versions.
     pub damaged_files: u64,
-    /// How many of `damaged_files` lack only data that the cluster had written off, which is no fault of the backup.
+    /// How many of `damaged_files` lack only data that the cluster had written off as permanently lost, which is no
+    /// fault of the backup.
     pub written_off_files: u64,
     /// The contents with missing or corrupt data.
     #[serde(skip)]
@@ -190,7 +191,8 @@ impl MissingBackupData {
 }
 
 /// Returns the first [`MAX_LISTED_FAULTS`] files that reference damaged contents, and their total number. An old
-/// version is reported under its file's path. A patched version is damaged if any of its sources is.
+/// version is reported under its file's path. A version that is assembled from slices of other contents is damaged if
+/// any of them is.
 ///
 /// # Errors
 /// When the index cannot be read.

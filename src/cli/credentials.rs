@@ -46,14 +46,15 @@ const fn first_version() -> u32 {
 }
 
 impl SavedLogin {
-    /// Whether each of `urls` was given at the login or is a verified member.
+    /// Whether each of `urls` was given at the login or is a verified member, which is a node that has proved that it
+    /// belongs to the login's cluster.
     pub(super) fn is_for(&self, urls: &[Url]) -> bool {
         urls.iter().all(|url| self.urls.contains(url) || self.has_verified(url))
     }
 
-    /// Whether the login was made at a verified member. Any host can report another cluster's id, key and members, and
-    /// return a token for its owner's account there. So a login from elsewhere is used for those members only if it is
-    /// selected by name.
+    /// Whether the login was made at a verified member. A malicious host could report a real cluster's id, key and
+    /// members, and return a token for the attacker's account in that cluster. A login that was made elsewhere is
+    /// therefore used for those members only if it is selected by name.
     pub(super) fn is_from_member(&self) -> bool {
         self.urls.iter().any(|url| self.has_verified(url))
     }
@@ -119,8 +120,9 @@ impl CredentialsFile {
         Ok(self.read()?.0)
     }
 
-    /// The default login for `urls`: the one that was given these URLs and the fewest others, or else the newest one
-    /// that was made at a verified member and has them as verified members.
+    /// Returns the default login for `urls`. Among the logins that were made with all of these URLs, the one with the
+    /// fewest other URLs wins. If there is none, the result is the newest login that was made at a verified member and
+    /// knows these URLs as verified members.
     pub(super) fn find(&self, urls: &[Url]) -> Result<Option<SavedLogin>, CliError> {
         let logins = self.read()?.0.into_iter().rev().filter(|login| login.is_default_for(urls));
         Ok(logins.min_by_key(|login| if login.was_given(urls) { login.urls.len() } else { usize::MAX }))

@@ -1,7 +1,8 @@
 //! Chooses the cluster for a command that names none with `--url`, `RINGMASTER_URL` or a profile.
 //!
-//! The order is the last login, then a local `serve`. The cluster of `scripts/cluster` is the declared default of
-//! `--url`, and scripts rely on that, so it comes first whenever the command can use it.
+//! The cluster of the last login is preferred to a local `ringmaster serve`. The development cluster of
+//! `scripts/cluster` comes before both whenever the command can use it, because it is the default value of `--url` and
+//! scripts rely on that.
 
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -57,8 +58,9 @@ pub(super) fn choose(
     }
 }
 
-/// Returns the tokens to forget after a login without a URL went to `chosen`. Such a login skips the local cluster only
-/// if that is stopped, and a saved login for it would otherwise still take precedence over the new one.
+/// Returns the saved tokens to delete after a `login` without a URL has used `chosen`. If `chosen` is not the local
+/// development cluster, that cluster is stopped. Its saved logins are deleted, because they would take precedence over
+/// the new login.
 pub(super) fn superseded<'a>(chosen: &[Url], logins: &'a [SavedLogin]) -> Vec<&'a str> {
     let local = parse(LOCAL_CLUSTER);
     let is_superseded =

@@ -151,7 +151,8 @@ pub(super) fn inspect(target: &Path, origin: LocalNameOrigin) -> Result<LocalTar
     };
     let kind = LocalFileKind::of(entry.file_type());
     if origin != LocalNameOrigin::User && kind != LocalFileKind::Directory {
-        // The name is not resolved again, because it may be a link by then.
+        // Use the metadata that was already read. Resolving the path again could follow a symbolic link that was
+        // created meanwhile.
         return if kind == LocalFileKind::File {
             Ok(LocalTargetState::File(target.to_owned(), entry))
         } else {

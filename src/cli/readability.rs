@@ -1,4 +1,5 @@
-//! Detects stored files that have lost their data, so that transfers upload them again although the index matches.
+//! Detects stored files that have lost their data, so that `put` and `sync` upload them again even though their
+//! recorded size and checksum match the local file.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

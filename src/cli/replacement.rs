@@ -88,7 +88,8 @@ impl FileReplacement {
     pub(super) fn make_resumable(&mut self, content: &str) -> Option<File> {
         let short = |bytes: &[u8]| sha256(bytes).to_string()[..16].to_owned();
         let prefix = format!("{PREFIX}{}-", short(self.target.file_name()?.as_encoded_bytes()));
-        // The mode is part of the name, so that a file that others may have open never becomes a private one.
+        // The name depends on the mode, so that a private download never resumes a partial file that other users could
+        // read and may still have open.
         let mode = if self.replace || self.access != ReplacementPermissions::Inherited { 0o600 } else { 0o666 };
         let name = format!("{prefix}{}{SUFFIX}", short(format!("{mode} {content}").as_bytes()));
         let folder = folder_of(&self.target);
@@ -107,7 +108,7 @@ impl FileReplacement {
         Some(file)
     }
 
-    /// Undoes the effect of [`Self::make_resumable`] on dropping.
+    /// Makes dropping `self` remove the temporary file again, which [`Self::make_resumable`] has turned off.
     pub(super) fn remove_on_drop(&mut self) {
         self.temporary.disable_cleanup(false);
     }

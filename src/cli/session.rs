@@ -141,7 +141,8 @@ impl CliSession {
         })
     }
 
-    /// Sets the exit code of a command whose output is a verdict, so that no error message follows it.
+    /// Sets the exit code without printing an error message. It is for commands such as `status`, whose output already
+    /// describes the problem.
     pub(super) fn set_exit_code(&self, code: u8) {
         self.exit_code.store(code, Ordering::Relaxed);
     }
@@ -201,7 +202,7 @@ impl CliSession {
         if self.has_urls() {
             return Ok(());
         }
-        // The commands that need the file report why it is unreadable.
+        // Ignore an unreadable credentials file here. A command that needs the file reports the error later.
         let logins = CredentialsFile::for_user().and_then(|file| file.all()).unwrap_or_default();
         let started = Instant::now();
         loop {
@@ -222,7 +223,8 @@ impl CliSession {
                 self.default_to(urls);
                 return Ok(());
             }
-            // With `--timeout`, a script waits that long for the declared default to start.
+            // Keep the default value of `--url`. With `--timeout`, the client then waits that long for a cluster to
+            // start there.
             if matches!(credential, CommandCredential::SavedLogin) || self.global.timeout_named {
                 return Ok(());
             }
@@ -235,7 +237,7 @@ impl CliSession {
         }
     }
 
-    /// Whether `--url` was given and names a node outside the local cluster.
+    /// Whether `--url` was given and names a node outside the local development cluster (`LOCAL_CLUSTER`).
     pub(super) fn names_other_cluster(&self) -> bool {
         self.global.urls_named && !self.is_local_cluster()
     }
@@ -321,8 +323,8 @@ impl CliSession {
         }
     }
 
-    /// Returns the first of `logins` for whose cluster the nodes at this command's URLs prove their membership. This
-    /// finds the login for a node that has joined since the last command.
+    /// Asks the nodes at this command's URLs to prove that they belong to the cluster of each login, and returns the
+    /// first login for which they do. This finds the login for a node that has joined since the last command.
     fn proven_login(&self, logins: impl Iterator<Item = SavedLogin>) -> Option<SavedLogin> {
         let with_cluster = logins.filter(|login| login.cluster.is_some()).take(MAX_LOGINS_TRIED);
         let proofs = with_cluster.map(|login| async move {
@@ -331,7 +333,7 @@ impl CliSession {
             let cluster = self.client_for(&login, None).ok()?.verify_members(&unknown, MEMBERS_TIMEOUT).await?;
             Some(SavedLogin { cluster: Some(cluster), ..login })
         });
-        // Commands get their client synchronously, and this rare wait is short.
+        // Block the thread, because the callers are synchronous. The wait is rare and short.
         let proven = tokio::task::block_in_place(|| Handle::current().block_on(join_all(proofs)));
         proven.into_iter().flatten().next()
     }

@@ -160,7 +160,8 @@ impl ClientTransport {
                         node.url
                     ))));
                 };
-                // A ticket and a file's bytes need the same protection as the token.
+                // Follow redirects only to known and verified nodes, because a ticket or a file's bytes are as
+                // sensitive as the token.
                 let Some(target) = self.nodes.find_by_url(&next) else {
                     return Err(AttemptFailure::Final(ClientError::untrusted(format!(
                         "{} redirects to an unknown node, so the request was not sent there: specify the URLs of all nodes",

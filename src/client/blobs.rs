@@ -128,7 +128,7 @@ pub trait BlobClient: Send + Sync + 'static {
         digests: BoxFuture<'static, Option<BlobDigests>>,
     ) -> BoxFuture<'static, Result<StoredCopy, BlobError>> {
         let abort = stream::once(digests).filter_map(|digests| ready(digests.is_none().then(|| Err(cancelled()))));
-        // Without a length the server waits for the end of the stream.
+        // Omit the length, so that the server stores nothing until the stream ends and the call can still be aborted.
         self.put(to, PutCopy { length: None, ..copy }, body.chain(abort).boxed())
     }
 

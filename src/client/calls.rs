@@ -39,8 +39,8 @@ impl DirectoryClient {
     pub async fn signup(&self, signup: &SignupRequest) -> Result<api::AccountResponse, ClientError> {
         let request = DirectoryRequest::change("/signup", self.next_key(), signup)?.anonymous();
         match self.call_json(&request).await {
-            // Idempotency keys require a login. An attempt whose response was lost may have created the account, so the
-            // signup counts as successful if the password works.
+            // An earlier attempt whose response was lost may have created the account, so the signup counts as
+            // successful if the password works.
             Err(error) if error.after_unknown && error.code() == Some(Code::AlreadyExists) => {
                 let Ok(login) = self.login(&signup.username, &signup.password).await else { return Err(error) };
                 let user_id = login.user_id;

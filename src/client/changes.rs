@@ -44,7 +44,8 @@ impl DirectoryClient {
             match self.transport.record_result(&node, attempt) {
                 Ok(response) => return Ok(response),
                 Err(AttemptFailure::Final(error)) => return Err(error),
-                // A node that has no free slot for waiting is polled at this pace.
+                // Pause before asking without a wait, so that a node that refuses long polls is not polled in a tight
+                // loop.
                 Err(_) => tokio::time::sleep(wait.min(self.transport.limits.max_backoff / 4)).await,
             }
         }

@@ -1,4 +1,6 @@
-//! Patches, and the calls that a mount uses. Every change is retried under one idempotency key and needs schema 2.
+//! Patches, which change part of a file, and the other calls that a mount uses. A *draft* is a private working copy of
+//! a file, and a *lease* holds a mount's advisory locks. Every change is retried under one idempotency key and needs
+//! schema 2.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -28,7 +30,7 @@ use ringmaster_protocol::fs::{
 pub struct FileRangeData {
     /// Shorter than requested only at the end of the file.
     pub bytes: Bytes,
-    /// 0 for a draft.
+    /// The version that was read, or 0 if the bytes are from a draft.
     pub version: u64,
     /// The size of the whole version.
     pub size: u64,

@@ -1,5 +1,5 @@
-//! Public links. [`DirectoryClient::make_key`] creates download links, and [`DirectoryClient::revoke_key`] revokes both
-//! kinds.
+//! Public links for downloads and uploads. [`DirectoryClient::make_key`] creates download links, and
+//! [`DirectoryClient::revoke_key`] revokes both kinds.
 
 use super::directory::DirectoryClient;
 use super::error::ClientError;

@@ -22,8 +22,9 @@ use super::retry::AttemptFailure;
 
 /// How long a request runs before probing starts. Most requests finish sooner.
 const FIRST_PROBE_DELAY: Duration = Duration::from_millis(300);
-/// Minimum probe timeout. The client leaves a frozen leader after 800 ms, when a new one has been elected. The timeout
-/// is longer during a large transfer, which is expensive to repeat.
+/// Minimum probe timeout. With the initial delay and two missed probes, the client leaves a frozen leader after 800 ms,
+/// by which time a new one has been elected. A large transfer uses the longer timeout below, because it is expensive to
+/// repeat.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 const LARGE_BODY_PROBE_TIMEOUT: Duration = Duration::from_millis(600);
 /// The probe timeout is at least this multiple of another node's latency. The probe may need a new connection (three
@@ -90,7 +91,8 @@ impl ClientTransport {
             (silent, unready) = match status {
                 NodeProbeResult::Ready => (0, 0),
                 NodeProbeResult::NotReady => (0, unready + 1),
-                // Includes a refused connection, in which case an exchange with the same process fails by itself.
+                // A refused connection also counts as no response. If the node's process has exited, the request in
+                // flight fails without the help of probes.
                 NodeProbeResult::NoResponse => (silent + 1, unready),
             };
             if silent >= MAX_FAILED_PROBES && sent() == last_sent {

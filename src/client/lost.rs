@@ -34,7 +34,7 @@ impl DirectoryClient {
     }
 
     /// # Errors
-    /// Refused while a file server with a copy may only be restarting.
+    /// Refused while a file server that holds a copy might just be restarting, because that copy could still return.
     pub async fn write_off(&self, extents: Vec<ExtentName>) -> Result<WriteOffResponse, ClientError> {
         self.call_json(&DirectoryRequest::change(
             "/admin/lost/write-off",

@@ -36,8 +36,8 @@ impl DirectoryClient {
         self
     }
 
-    /// After [`Self::with_cluster`]: the cluster with `urls` as verified members, if each of them is one of the
-    /// client's URLs and proves its membership within `limit`. No token is sent.
+    /// Asks each of `urls` to prove its membership, without sending the token. Returns the cluster with them recorded
+    /// as verified members, or `None` unless all succeed within `limit`. Call [`Self::with_cluster`] first.
     #[doc(hidden)]
     pub async fn verify_members(&self, urls: &[Url], limit: Duration) -> Option<KnownCluster> {
         if self.verify_all(urls, limit).await { self.transport.nodes.cluster() } else { None }

@@ -13,8 +13,9 @@ use ringmaster_types::PublicKey;
 
 /// How long a failed node is skipped while others are available. An estimate: one and a half elections.
 const FAILURE_COOLDOWN: Duration = Duration::from_secs(1);
-/// Maximum doublings of the cooldown for a node that stays unresponsive. Each detection takes most of a second, and the
-/// leader may be unreachable for this client only.
+/// How many times the cooldown may double for a node that stays unresponsive. It grows because each attempt on such a
+/// node wastes most of a second, and a leader that only this client cannot reach would otherwise be tried again and
+/// again.
 const MAX_DOUBLINGS: u32 = 4;
 /// Maximum number of tracked nodes, however many a cluster advertises.
 const MAX_NODES: usize = 32;
@@ -42,7 +43,7 @@ struct NodeSelectorState {
     current: usize,
     leader: Option<usize>,
     cluster: Option<KnownCluster>,
-    /// Members that `cluster` gained and that have not been asked for a proof.
+    /// Members that were added to `cluster` and have not yet been asked to prove their membership.
     new_members: Vec<Url>,
     public_url: Option<Url>,
     /// A node has responded to `GET /cluster`.
@@ -51,7 +52,8 @@ struct NodeSelectorState {
     has_responded: bool,
 }
 
-/// Whether a node may receive the token.
+/// Whether a node may receive the user's token. A node that the cluster advertises must first prove its membership by
+/// signing a challenge with the cluster's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NodeTrust {
     /// The caller supplied the URL and trusts it.
@@ -251,7 +253,8 @@ impl NodeSelector {
             cluster.leader_id.and_then(|leader| state.nodes.iter().position(|node| node.node_id == Some(leader)));
     }
 
-    /// Starts from a stored cluster. The caller's URLs need a proof too, except for those in `trusted`.
+    /// Restores cluster information that was saved earlier. The caller's URLs must then prove their membership too,
+    /// except for those in `trusted`.
     pub(super) fn restore(&self, cluster: KnownCluster, trusted: &[Url]) {
         let mut state = self.lock();
         for node in state.nodes.iter_mut().filter(|node| !trusted.contains(&node.url)) {
@@ -262,8 +265,10 @@ impl NodeSelector {
 
     /// Adds the members that this client may call.
     ///
-    /// A caller that uses no member's own URL is behind a proxy or a forwarded port. There the members' host names may
-    /// belong to somebody else, who could relay a challenge through the same proxy, so they are not used.
+    /// If none of the caller's URLs is one that a member advertises, the client is behind a proxy or a forwarded port.
+    /// On its network, a member's host name may resolve to an unrelated host, which could pass the membership check by
+    /// relaying the challenge through the same proxy. Members that advertise a host name are therefore not used in that
+    /// case.
     fn adopt(&self, state: &mut NodeSelectorState, cluster: KnownCluster) {
         let is_direct = cluster.members().any(|url| state.nodes[..state.supplied].iter().any(|node| node.url == *url));
         for url in cluster.members().filter_map(base) {

@@ -36,7 +36,8 @@ pub(super) struct ParallelExtents<'a> {
     pub(super) path: &'a str,
     pub(super) source: &'a UploadSource,
     pub(super) progress: Option<&'a ProgressCallback>,
-    /// Covers at most `offset` bytes at first, and follows the acknowledged extents.
+    /// The running SHA-256 of the source. It must cover at most `offset` bytes initially, and advances as the node
+    /// acknowledges extents.
     pub(super) digest: &'a Mutex<RunningDigest>,
     pub(super) offset: u64,
     pub(super) extent_bytes: u64,
@@ -53,7 +54,8 @@ impl ParallelExtents<'_> {
 
     /// The bytes to send for an extent, or `None` from the last extent on.
     fn range(&self, index: u64) -> Option<Range<u64>> {
-        // The node keeps the bytes after the last block, and puts them into the next extent.
+        // Extents start at a SHA-256 block boundary. The node already holds the bytes between the last boundary and
+        // `offset`, and puts them into the next extent.
         let start = index.checked_mul(self.extent_bytes)?.checked_add(self.offset - self.offset % BLOCK_BYTES)?;
         let end = start.checked_add(self.extent_bytes)?;
         (end < self.source.length()).then_some(start.max(self.offset)..end)
@@ -78,8 +80,8 @@ impl ParallelExtents<'_> {
 }
 
 impl DirectoryClient {
-    /// Sends the extents, `streams` at a time, or only the first on a slow link. Each gets one attempt, with the time
-    /// `limit` for its response, and the first failure ends all.
+    /// Sends the extents, `streams` at a time. On a slow link, only the first extent is sent. Each extent gets one
+    /// attempt, with `limit` as its response timeout, and the first failure cancels the other requests.
     pub(super) async fn send_extents(
         &self,
         extents: &ParallelExtents<'_>,

@@ -60,8 +60,8 @@ impl DirectoryRequest {
         }
     }
 
-    /// A small query that often follows a change. A follower would first ask the leader, and then wait to apply that
-    /// change.
+    /// A `GET` that goes to the leader if it is known. This is faster for small queries that often follow a change,
+    /// because a follower would first have to contact the leader and then wait until it has applied that change.
     pub(super) fn get_from_leader(path: &'static str) -> Self {
         Self { prefers_leader: true, ..Self::get(path) }
     }

@@ -102,8 +102,8 @@ impl DirectoryClient {
                         let sent = self.send_extents(&extents, streams, attempts.limit()).await;
                         streams = if sent.is_ok() { 1 } else { streams / 2 };
                         match sent {
-                            // A refusal that is not about parallel extents recurs with one stream, and is reported
-                            // then.
+                            // Fall back to one stream. If the refusal had nothing to do with parallel extents, it
+                            // occurs again there and is then reported.
                             Err(AttemptFailure::Final(error))
                                 if error.code().is_some_and(|code| code != Code::ChecksumMismatch) =>
                             {
@@ -122,7 +122,8 @@ impl DirectoryClient {
                             continue;
                         }
                         Err(failure) => {
-                            // The attempt may have transferred data for hours. The next iteration queries its progress.
+                            // The attempt may have transferred data for hours, which must not count against the retry
+                            // deadline. The next iteration asks the node how much has arrived.
                             attempts.extend(started.elapsed());
                             failure
                         }
@@ -262,7 +263,7 @@ impl DirectoryClient {
     /// One page of the caller's unfinished uploads.
     ///
     /// # Errors
-    /// As every call.
+    /// Only the errors common to all calls, such as an unreachable cluster.
     pub async fn uploads(&self, cursor: Option<&str>) -> Result<UploadList, ClientError> {
         self.call_json(&DirectoryRequest::get("/uploads").query_opt("cursor", cursor)).await
     }

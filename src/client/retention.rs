@@ -18,7 +18,7 @@ impl DirectoryClient {
     /// The directories in the caller's tree that have their own retention settings.
     ///
     /// # Errors
-    /// As every call.
+    /// Only the errors common to all calls, such as an unreachable cluster.
     pub async fn retentions(&self) -> Result<RetentionList, ClientError> {
         self.call_json(&DirectoryRequest::get("/retention/all")).await
     }

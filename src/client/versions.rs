@@ -38,7 +38,7 @@ impl DirectoryClient {
     /// One page of the deleted entries that can be restored.
     ///
     /// # Errors
-    /// As every call.
+    /// Only the errors common to all calls, such as an unreachable cluster.
     pub async fn trash(&self, page: &PageOptions) -> Result<TrashList, ClientError> {
         self.call_json(&DirectoryRequest::get("/trash").page(page)).await
     }
@@ -69,7 +69,7 @@ impl DirectoryClient {
     /// The caller's usage and quotas.
     ///
     /// # Errors
-    /// As every call.
+    /// Only the errors common to all calls, such as an unreachable cluster.
     pub async fn usage(&self) -> Result<UsageInfo, ClientError> {
         self.call_json(&DirectoryRequest::get("/usage")).await
     }

@@ -20,8 +20,7 @@ const MIN_CACHE_BYTES: u64 = 8 << 20;
 const MAX_NAME_BYTES: usize = 64;
 /// The length of a DNS name, because Kubernetes node names serve as zones.
 const MAX_ZONE_BYTES: usize = 253;
-/// Packed blobs are buffered in memory, so their size is limited. `MIN_CAPACITY` leaves space for a chunk with its
-/// checksums.
+/// Small blobs that are packed into shared files are buffered in memory, so their size is limited.
 const MAX_PACKED_BYTES: u64 = 1 << 20;
 const MIN_CAPACITY: u64 = 1 << 20;
 /// The scrubber's own minimum rate, in bytes per second.
@@ -30,7 +29,8 @@ const MIN_SCRUB_RATE: u64 = 1 << 20;
 /// Each disk has its own threads, memory and share of the connections.
 const MAX_DISKS: usize = 64;
 
-/// With fewer, the shares of unauthenticated clients, users and members would be only a few connections each.
+/// Connections are divided between unauthenticated clients, users and cluster members. With a lower limit, each group
+/// would get only a few.
 const MIN_CONNECTIONS: u64 = 16;
 
 /// Enough for a few complete JSON bodies.
@@ -62,7 +62,7 @@ impl ConfigProblems {
         let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
         let paths: Vec<PathBuf> = server.data_dirs.iter().take(MAX_DISKS).map(absolute).collect();
         for (at, path) in paths.iter().enumerate() {
-            // Behind `..`, a path that starts with another one may still lead elsewhere.
+            // A path that starts with another one may still lead outside of it, if the rest contains `..`.
             let is_inside = |inner: &PathBuf, outer: &PathBuf| {
                 inner.strip_prefix(outer).is_ok_and(|rest| rest.iter().all(|part| part != ".."))
             };

@@ -412,7 +412,7 @@ pub struct ServerSection {
     #[serde(default)]
     advertise: Option<MemberUrl>,
     pub zone: String,
-    /// Empty for the host of the advertised URL.
+    /// The name of the server's machine. If it is empty, the host of the advertised URL is used.
     pub machine: String,
     /// Maximum bytes stored per disk; `None` selects the disk's size.
     #[serde(default, deserialize_with = "values::optional_size")]

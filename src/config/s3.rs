@@ -35,7 +35,8 @@ impl DirectoryConfig {
     }
 }
 
-/// Uses the advertised host wherever it leads to the S3 listener too, because the certificate names that host.
+/// Builds the S3 URL. It uses the node's advertised host if the S3 listener is reachable there too, because the TLS
+/// certificate is issued for that host.
 fn endpoint(s3: SocketAddr, http: SocketAddr, advertised: &BaseUrl, tls: bool) -> BaseUrl {
     let shares_host = s3.ip().is_unspecified() || s3.ip() == http.ip();
     let named = || {

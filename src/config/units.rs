@@ -42,7 +42,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     }
     let digits: u128 = format!("{whole}{fraction}").parse().map_err(|_| too_large())?;
     let bytes = digits.checked_mul(unit).ok_or_else(too_large)? / 10_u128.pow(fraction.len() as u32);
-    // Zero often means "no limit".
+    // Do not round down to zero, which often means "no limit".
     if bytes == 0 && digits > 0 {
         return Err(invalid("is less than one byte"));
     }

@@ -33,7 +33,8 @@ use super::tasks::TaskSpawner;
 use super::types::{LogId, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig, WireBytes};
 use ringmaster_domain::{Fault, Schema, StoreOverlay};
 
-/// How often a blocked entry looks for the rebuilt state.
+/// If an entry cannot be applied because the state is damaged, this is how often the node checks whether the state has
+/// been rebuilt.
 const REBUILD_POLL: Duration = Duration::from_millis(50);
 
 /// The state machine as openraft drives it: one task owns it.
@@ -67,7 +68,8 @@ pub(crate) struct InlineApplyBackoff {
 }
 
 impl InlineApplyBackoff {
-    /// An estimate that keeps the wasted work below 2 %.
+    /// The most attempts that are skipped in a row. If all attempts fail, fewer than 2 % of the entries are then tried
+    /// in vain.
     const MAX_SKIPS: u8 = 63;
 
     fn attempt<T>(&mut self, work: impl FnOnce() -> Option<T>) -> Option<T> {
@@ -114,7 +116,8 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<CheckpointBuilder> {
-        // The last snapshot may be older than the damage, and can then rebuild a corrupt state.
+        // A corrupt state must not replace the last snapshot, which may predate the damage and can then be used to
+        // rebuild the state.
         if !force && (self.store.db().is_corrupt() || self.deferral.should_defer()) {
             return None;
         }
@@ -163,8 +166,8 @@ impl Drop for StateMachineAdapter {
 }
 
 impl StateMachineAdapter {
-    /// Applies a batch. An entry that asks for a full check ends a write, so that the check sees the state at that
-    /// entry.
+    /// Applies a batch. An entry may request a full check, a scan of the whole state whose result the nodes compare.
+    /// Such an entry is the last in its database write, so that the check sees the state exactly at that entry.
     async fn apply_batch(&mut self, mut batch: Vec<RaftEntry>) -> io::Result<Vec<Vec<WireBytes>>> {
         let mut responses = Vec::with_capacity(batch.len());
         while !batch.is_empty() {
@@ -175,7 +178,8 @@ impl StateMachineAdapter {
                 Err(fault) if !before.is_corrupt() || !damage::is_corruption(&fault.0) => {
                     return Err(self.fatal(&fault));
                 }
-                // From now on entries are applied one by one, which shows the one that fails.
+                // The state has just been marked as corrupt. The retry therefore applies the entries one by one, which
+                // identifies the one that fails.
                 Err(_) if !was_corrupt => continue,
                 Err(fault) => {
                     self.unblock(&before, &mut batch[0], &fault).await?;
@@ -305,7 +309,8 @@ pub(crate) struct ApplyStep {
     check: Option<u64>,
 }
 
-/// [`apply_to`] on the current generation, which it returns too.
+/// Calls [`apply_to`] on the current state database, and also returns that database, because a snapshot may replace it
+/// later.
 fn apply_step(
     store: &StateStore,
     machine: &dyn ReplicatedMachine,
@@ -337,7 +342,8 @@ fn observed(entry: &RaftEntry) -> AppliedEntry {
     AppliedEntry { term: entry.log_id.leader_id.term, index: entry.log_id.index, proposals }
 }
 
-/// Applies entries up to the first that asks for a full check and writes their changes, or does nothing.
+/// Applies the entries up to and including the first that requests a full check, in one atomic write. After an error,
+/// nothing is written.
 pub(crate) fn apply_to(
     db: &StateDb,
     machine: &dyn ReplicatedMachine,
@@ -358,7 +364,8 @@ pub(crate) fn apply_to(
                 let mut hashing = HashingStore::new(&mut overlay, machine);
                 let responses = machine.apply(&mut hashing, index, &proposals.0)?;
                 if hash.is_some() || machine.schema(&hashing)? >= Schema::SECOND {
-                    // The entry that forms the cluster records a check without asking for one.
+                    // The entry that forms the cluster also writes the record of the last check, but must not start
+                    // one. It is recognized by the absence of an earlier hash.
                     check = (hash.is_some() && hashing.changed_check).then_some(index);
                     hash = Some(hashing.after(hash.unwrap_or(0)));
                 }

@@ -40,7 +40,8 @@ impl SnapshotDeferral {
         if appended - *self.appended_at_start.get_or_insert(appended) < limit {
             return true;
         }
-        // Allow one snapshot. Later ones are deferred again for transfers of this one.
+        // The log has grown too much, so allow one snapshot. Counting starts again, so that transfers of the new
+        // snapshot can defer the next one.
         self.appended_at_start = Some(appended);
         false
     }
@@ -71,7 +72,7 @@ mod tests {
         transfers.begin(NodeId(2), 9, 10);
         assert!(defers_after(0), "the next one waits again");
         transfers.end(NodeId(2), true);
-        // The receiver gets the duration of the transfer again to catch up.
+        // After the transfer, snapshots stay deferred for as long as it took, so that the receiver can catch up.
         let ended = Instant::now();
         while defers_after(0) {
             assert!(ended.elapsed() < Duration::from_secs(60), "it has arrived");

@@ -31,7 +31,8 @@ ringmaster_types::rare_paths! {
 }
 
 ringmaster_types::simulated_bugs! {
-    /// Mistakes in consensus that the simulator must catch, and switches for the second layers that would hide them.
+    /// Bugs that the simulator injects into consensus and must detect. Some variants turn off a safeguard that would
+    /// otherwise hide another bug.
     pub enum ConsensusBug {
         /// Log entries are acknowledged without a sync.
         NoAppendSync = "no_append_sync",
@@ -45,11 +46,12 @@ ringmaster_types::simulated_bugs! {
         NoRecoveredLogSync = "no_recovered_log_sync",
         /// A node participates although its disk was rolled back.
         NoRollbackCheck = "no_rollback_check",
-        /// A state opens although writes are missing from its history.
+        /// A state database is opened without checking that none of its earlier writes is missing.
         NoContinuityCheck = "no_continuity_check",
-        /// Nodes compare neither their running hashes nor their full checks.
+        /// Nodes do not compare their states, neither by the running hash of changes nor by a hash of all rows.
         NoReplicaComparison = "no_replica_comparison",
-        /// Snapshots are sent and installed unread, and a checksum error does not mark the state.
+        /// Snapshots are sent and installed without verifying their checksums, and a checksum error does not mark the
+        /// state as corrupt.
         NoBlockVerification = "no_block_verification",
         /// The log is purged beyond the entries that two verified states have applied.
         PurgeWithoutWitness = "purge_without_witness",

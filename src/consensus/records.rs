@@ -166,7 +166,8 @@ record! {
 }
 
 record! {
-    /// The last full check that the log asked for.
+    /// The last full check that a log entry requested. In a full check, all nodes hash their whole state and compare
+    /// the results.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub(crate) struct FullCheckRecord as "last full check" {
         /// Its log entry; 0 in a new cluster, whose first check is due a day after it formed.

@@ -23,7 +23,7 @@ pub enum RaftRole {
     Learner,
 }
 
-/// A disk's free space, relative to its reserve.
+/// A disk's free space, relative to its reserve (the amount that must stay free).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FreeSpaceLevel {
     #[default]
@@ -92,7 +92,8 @@ pub struct MemberStatus {
     pub trouble: Option<String>,
 }
 
-/// The most recent full check of the replicas, as far as one node knows the results.
+/// The most recent full check, in which all members hash their whole state at the same log entry, as far as one node
+/// knows the results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaCheck {

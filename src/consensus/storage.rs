@@ -70,7 +70,7 @@ pub(crate) fn open(data_dir: &Path, options: NodeStorageOptions<'_>) -> anyhow::
     let rocks = ringmaster_rocks::RocksOptionsFactory::with_cache(
         usize::try_from(settings.tuning.cache_bytes).unwrap_or(usize::MAX),
     );
-    // A file that cannot be examined is not absent; opening the log reports why.
+    // If the file cannot be examined, assume that it exists. Opening the log then reports the actual error.
     let has_log = || fs::try_exists(within("raft").join("CURRENT")).unwrap_or(true);
     // The log is created before node.json names a cluster. Without the log, this node has lost its votes and
     // acknowledged entries.
@@ -99,10 +99,11 @@ pub(crate) fn open(data_dir: &Path, options: NodeStorageOptions<'_>) -> anyhow::
         (log.purged_index(), log.last_index()),
         machine,
     )?;
-    // A crash within the installation of a snapshot, or a power cut that took entries which were applied, leaves a
-    // state that is ahead of the log. The log is purged up to the state then, and followers that lack those entries
-    // need a snapshot that has them. They also need a new one if the last snapshot was lost or replaced by an older
-    // one. openraft would take it too, but only after the purge, when the log no longer backs the unsynced state.
+    // Take a snapshot now if followers could need entries that are neither in the log nor in the last snapshot. One
+    // cause is a snapshot that was lost or replaced by an older one. The other is a state that is ahead of the log,
+    // after a crash while installing a snapshot or a power cut that lost applied entries; openraft then purges the log
+    // up to the state. openraft would also take a snapshot, but only after that purge, when a power cut could lose
+    // unsynced state that the log can no longer restore.
     let (applied, covered) =
         (state.applied().index, snapshots.current().and_then(|snapshot| snapshot.meta.last_log_id));
     let covered = covered.map(|id| id.index);

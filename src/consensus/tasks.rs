@@ -1,4 +1,5 @@
-//! Chooses the runtime for each task and each piece of blocking work.
+//! Chooses the runtime for each task and each piece of blocking work. There are three: one for Raft, one for its
+//! watchdog, and that of the layer above (the code that uses this crate).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,17 +59,18 @@ impl TaskSpawner {
         task::spawn_blocking_on(self.0.threads.as_ref().map(runtime), work)
     }
 
-    /// Runs a task among Raft's own, where openraft's timers and the connections to the other nodes are.
+    /// Runs a task on Raft's runtime, which also runs openraft's timers and the connections to the other nodes.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         drop(self.spawn_on(|threads| &threads.raft, Box::pin(task)));
     }
 
-    /// Runs a task that ends with Raft's own, and continues while a hung disk blocks those.
+    /// Runs a task on the watchdog's runtime. It stops when Raft's tasks do, but keeps running while a hung disk blocks
+    /// them.
     pub(crate) fn spawn_watchdog(&self, task: impl Future<Output = ()> + Send + 'static) {
         drop(self.spawn_on(|threads| &threads.watchdog, Box::pin(task)));
     }
 
-    /// Runs a task among Raft's own and waits for its end. It continues if its caller gives up.
+    /// Runs a task on Raft's runtime and waits for its result. The task continues if its caller gives up.
     ///
     /// # Errors
     /// When the node stops before the task completes.

@@ -11,7 +11,8 @@ const BLOCKING_THREADS: usize = 16;
 /// How long Raft's tasks may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A thread for Raft and one for its watchdog, beside the runtime of the layer above.
+/// A thread for Raft, a watchdog thread that keeps tracking the leader while Raft's thread is blocked, and a handle to
+/// the runtime of the code that uses this crate.
 ///
 /// Raft has only one thread, because an entry passes through half a dozen tasks in sequence, and two threads would wake
 /// each other at every step. No Raft task may therefore run for more than a few milliseconds without yielding.

@@ -7,7 +7,7 @@ use ringmaster_consensus::{PeerRequestError, ProposeError, ReadError};
 use ringmaster_domain::{Outcome, PathError, Rejection, RejectionKind};
 use ringmaster_protocol::problem::Code;
 
-/// For status lines and errors.
+/// The notice, in status lines and errors, that safe mode prevents stored data from being erased.
 pub(crate) const SAFE_MODE_IS_ON: &str =
     "safe mode is on, so deleted data still uses disk space: see `ringmaster safe-mode status`";
 
@@ -17,7 +17,8 @@ pub struct ApiError {
     pub code: Code,
     pub detail: String,
     pub cause: Option<String>,
-    /// When to try again, where that is not soon or the code does not imply a retry.
+    /// How long the client should wait before a retry. It is set if the wait is long, or if `code` alone does not tell
+    /// the client to retry.
     pub retry_after: Option<Duration>,
 }
 
@@ -58,7 +59,8 @@ impl ApiError {
         )
     }
 
-    /// A read has passed its deadline. Clients of every release retry the status 503.
+    /// A read has passed its deadline. This is reported as `Overloaded`, because clients of every release retry its
+    /// status, 503.
     pub fn timed_out() -> Self {
         let detail = "the request timed out on this node, and nothing was changed: try again, or use another node";
         Self::new(Code::Overloaded, detail).because("the request took too long")

@@ -1,4 +1,5 @@
-//! Wakes the long polls and webhook deliveries that wait for a change feed to grow, and bounds the long polls.
+//! Wakes the long polls and webhook deliveries that wait for a change feed to grow, and bounds the long polls. A change
+//! feed is the numbered list of events in one user's file tree.
 //!
 //! One task reads the ends of the watched feeds from the local state, so the cost depends neither on the number of
 //! waiters nor on the rate of writes. It sleeps while nobody waits.
@@ -20,9 +21,11 @@ use ringmaster_telemetry::{Gauge, Metrics};
 
 /// The interval between reads while users write.
 const TICK: Duration = Duration::from_millis(20);
-/// The interval otherwise, which covers the cluster's own changes and installed snapshots.
+/// The interval between reads while no user writes. Feeds can still grow then, through the cluster's own changes or an
+/// installed snapshot.
 const IDLE_TICK: Duration = Duration::from_millis(250);
-/// Limits on long polls at one node. A single access key, such as a link's, cannot use up its user's allowance.
+/// Limits on long polls at one node. The limit per access key is below that per user, so that one key, such as that of
+/// a public link, cannot use up its user's allowance.
 const MAX_POLLS: usize = 4096;
 const MAX_POLLS_PER_USER: usize = 256;
 const MAX_POLLS_PER_KEY: usize = 128;
@@ -108,7 +111,7 @@ impl FeedWatch {
                 let end = |tree| Ok((tree, query::feed(store, tree)?.map_or(0, |feed| feed.next)));
                 trees.into_iter().map(end).collect::<Result<Vec<_>, Fault>>()
             });
-            // Waiters meet a storage fault in their own next read, and report it.
+            // A storage fault is ignored here, because the waiters encounter it in their own next read and report it.
             for (tree, end) in read.await.unwrap_or_default() {
                 if let Some(sender) = self.ends.lock().get(&tree) {
                     sender.send_if_modified(|known| std::mem::replace(known, end) != end);

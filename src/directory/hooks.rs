@@ -8,7 +8,8 @@ pub(crate) use ringmaster_types::simulation::tuned;
 use ringmaster_types::{rare_paths, simulated_bugs};
 
 rare_paths! {
-    /// See also those of the state machine, in `ringmaster_domain::simulation`.
+    /// Rarely taken code paths of a directory node, which the simulator counts. Those of the state machine are in
+    /// `ringmaster_domain::simulation`.
     pub enum DirectoryRarePath {
         ReadFailedOver = "read failed over to another copy",
         ReadFromCache = "read from the node's cache",
@@ -34,17 +35,21 @@ rare_paths! {
 }
 
 simulated_bugs! {
-    /// Each removes one protection that the product once lacked.
+    /// Bugs that the simulator can inject. Each disables one safeguard, and so brings back a bug that the product once
+    /// had.
     pub enum DirectoryBug {
-        /// The leader erases copies by its own state, without asking a quorum.
+        /// The leader erases copies on the evidence of its own state alone, without asking a quorum.
         NoErasureQuorum = "no_erasure_quorum",
         /// The log positions that file servers report are ignored, so a rolled-back directory goes unnoticed.
         NoRewindCheck = "no_rewind_check",
-        /// Orphans become ordinary garbage at once, however many they are.
+        /// Orphans (blobs that the index does not reference) are scheduled for deletion at once, however many there
+        /// are, instead of being quarantined first.
         NoOrphanQuarantine = "no_orphan_quarantine",
-        /// A copy on an unexpected server is condemned without verifying the recorded ones.
+        /// A copy on a server that the index does not list for it is scheduled for deletion without verifying the
+        /// listed copies.
         NoAdoption = "no_adoption",
-        /// Bytes that were opened at a lagging node are served if the content id is unchanged, and such ids come back.
+        /// A lagging node that has started to read an outdated file serves those bytes if the current file has the same
+        /// content id. The bug also simulates that successive uploads to one path get the same id.
         EarlyReadByContentId = "early_read_by_content_id",
         /// A repeated `POST /uploads` is recognised only while its content exists.
         UploadRetryForgotten = "upload_retry_forgotten",
@@ -52,7 +57,8 @@ simulated_bugs! {
         SessionNotInCommit = "session_not_in_commit",
         /// Copies are dropped without verifying those that stay.
         KeptCopiesNotVerified = "kept_copies_not_verified",
-        /// A change of the policy proposes all values as the node has read them.
+        /// A change of the cluster-wide settings proposes all values as the node has read them, not only the changed
+        /// ones, so it can undo a concurrent change.
         PolicyReplacedWhole = "policy_replaced_whole",
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! This crate knows no user-facing protocol; HTTP, S3 and WebDAV are in `ringmaster-api`. The replicated state is the
 //! only source of truth and changes only through proposals. Whatever a node keeps in memory (heartbeats, uploads in
-//! flight) may be lost at any time, at no cost except balance.
+//! flight) may be lost at any time; at worst, new data is then spread less evenly over the file servers.
 //!
 //! Start with [`start`], then [`service`].
 //!
@@ -410,7 +410,7 @@ impl DirectoryServer {
 }
 
 /// Runs a loop that a leader cannot work without. If the loop returns or panics, the node stops so that another node
-/// takes over. During shutdown the loop may return early, because transfers in flight still need the node.
+/// takes over. A loop that returns during shutdown does not stop the node, because transfers in flight still need it.
 async fn run_critical(name: &'static str, node: SharedNode, run: impl Future<Output = ()> + Send + 'static) {
     struct StopNodeGuard(&'static str, SharedNode, bool);
     impl Drop for StopNodeGuard {

@@ -52,8 +52,8 @@ pub(crate) const MAX_CONCURRENT_JOINS: usize = 16;
 /// The node, shared by all requests.
 pub type SharedNode = Arc<DirectoryNode>;
 
-/// A directory node above consensus. Consensus, the file server clients and the state of background jobs are private to
-/// this crate, so the APIs cannot use them.
+/// The shared state of a directory node. Consensus, the file server clients and the state of background jobs are
+/// private to this crate, so the APIs cannot use them.
 pub struct DirectoryNode {
     pub(super) allocator: Arc<PlacementAllocator>,
     pub node_id: NodeId,
@@ -72,14 +72,16 @@ pub struct DirectoryNode {
     pub(super) blobs: Arc<dyn BlobClient>,
     /// The file server client for background calls, which do not delay users' calls.
     pub(super) repair_blobs: Arc<dyn BlobClient>,
-    /// The file server client for repairing last copies, for which the servers reserve time.
+    /// The file server client for repairing extents that have at most one valid copy left. File servers set aside a
+    /// share of their time for its calls, so that user traffic cannot starve these repairs.
     pub(super) last_copy_blobs: Arc<dyn BlobClient>,
     pub(super) blob_ids: BlobIdGenerator,
     pub(super) blob_cache: Arc<BlobCache>,
     pub(super) health_monitor: Arc<HealthMonitor>,
     /// Bounds the join requests in flight.
     pub joining: Semaphore,
-    /// Set while `serve` is about to require invitations.
+    /// While set, this node refuses signups without an invitation or setup code. `ringmaster serve` sets it at startup,
+    /// before it changes the policy to require invitations.
     pub(crate) open_signups_paused: std::sync::atomic::AtomicBool,
     /// Set while the first start of `serve` creates the admin, and the key and buckets from the environment.
     pub(crate) being_set_up: std::sync::atomic::AtomicBool,
@@ -93,7 +95,8 @@ pub struct DirectoryNode {
     pub(super) suspect_copies: SuspectCopies,
     /// Why empty file servers could not be reported as drained, and when that was found.
     pub(super) recent_blockers: Mutex<BTreeMap<ServerId, (Instant, &'static str)>>,
-    /// Bounds the stray copies that are verified at once.
+    /// Bounds the concurrent verifications of stray copies, which an inventory found on a file server where the index
+    /// does not list them.
     pub(super) adoptions: Arc<Semaphore>,
     pub(super) continuity: UptimeTracker,
     pub(super) clocks: PeerClocks,

@@ -1,4 +1,5 @@
-//! A set of tasks that end with it. It replaces tokio's `JoinSet`, whose tasks would outlive a simulated process.
+//! A set of tasks that are aborted when the set is dropped. It replaces tokio's `JoinSet`, whose tasks would outlive a
+//! simulated process.
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};

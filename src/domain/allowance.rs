@@ -8,7 +8,8 @@ use std::cell::Cell;
 
 use crate::{Fault, ReadStore, Schema, tables};
 
-/// Leaves most of a command's 50 ms for the step that exceeds the limit, and for its fixed work.
+/// The work limit: 15 ms, in nominal nanoseconds. A command should take at most 50 ms, and the rest is left for its
+/// fixed work and for the step that crosses the limit.
 const LIMIT: usize = 15_000_000;
 /// The cost of reading and decoding a small row.
 pub(crate) const ROW: usize = 1_000;

@@ -73,7 +73,8 @@ fn apply_entry(store: &mut dyn Store, stamped: &StampedProposal) -> Result<Comma
     }
 
     let policy = tables::stored_policy(store)?;
-    // The policy row is created with the cluster row and is read anyway, so this usually saves a read.
+    // The policy row is created together with the cluster row, so its presence shows that the cluster is initialized.
+    // That usually saves a read.
     let initialized = policy.is_some() || tables::cluster(store)?.is_some();
     let policy = policy.unwrap_or_default();
     let operation_ttl_ms = policy.operation_ttl_ms;
@@ -140,7 +141,8 @@ fn early_result(
     }
     let record = match operation.until {
         None => tables::operation(store, operation.user, name)?,
-        // The cleanup of expired records never revisits earlier times, so no record may be added there.
+        // Refuse an expiry time that is too far ahead or already past. The cleanup of expired records only moves
+        // forward in time, so it would never remove a record with a past expiry.
         Some(until) if until <= now || until > now.plus_ms(MAX_OPERATION_LIFETIME_MS) => {
             return Ok(Some(Err(idempotency::record_expired())));
         }

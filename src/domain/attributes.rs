@@ -36,7 +36,8 @@ record! {
         pub versioned: bool = 10 since Schema::SECOND,
         /// The bucket in which `acl` was set, and outside of which it has no effect. The state machine sets this too.
         pub acl_bucket: Option<FileId> = 11 since Schema::SECOND,
-        /// The write is an S3 copy that had to read and store the bytes. It only names the event of that write.
+        /// The write is an S3 copy that had to read the bytes and store them again. The flag only makes the write's
+        /// event appear as a copy.
         pub is_copy: bool = 85 since Schema::THIRD,
         /// Set on an imported version.
         pub origin: Option<ImportOrigin> = 90 since Schema::THIRD,
@@ -135,8 +136,8 @@ impl VersionAttributes {
         (self != Self::default()).then(|| Box::new(self))
     }
 
-    /// The ACL in force for an object in this bucket. A move renames one row, so it cannot clear the ACLs below a
-    /// directory.
+    /// The ACL that applies to the object while it is in `bucket`. An ACL that was set in another bucket is ignored,
+    /// because moving a directory changes only one row and cannot clear the ACLs of the objects below it.
     pub fn acl_in(&self, bucket: FileId) -> Option<&Acl> {
         self.acl.as_ref().filter(|_| self.acl_bucket == Some(bucket))
     }

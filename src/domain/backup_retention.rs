@@ -1,8 +1,10 @@
-//! Retains the blobs that compaction replaces while the index of a backup may name them.
+//! Retains the blobs that compaction replaces for as long as a backed-up index may reference them. Compaction here
+//! means rewriting the data of a file that partial writes (patches) have split into many slices.
 //!
-//! An index-only restore needs the blobs that a file had at the time of the backup, and compaction replaces them
-//! although nobody has changed the file. It therefore marks their contents, and the mark passes to their garbage rows.
-//! These are ordinary garbage with a later due time: they are not repaired, and a server that needs space erases them.
+//! Restoring an index-only backup needs the blobs that each file had when the backup was taken, but compaction replaces
+//! blobs even if nobody changes the file. Compaction therefore marks the contents that it replaces, and the mark is
+//! copied to the garbage rows of their copies. Those copies are ordinary garbage that is deleted later than usual: they
+//! are not repaired, and a server that needs space erases them.
 
 use crate::record::Record as _;
 use crate::rows::{GarbageRow, NumberRow, ReplacedMarker, Slice};
@@ -11,7 +13,8 @@ use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, Store, Table};
 
 /// How long after the latest backup replaced blobs are retained.
 const RETENTION_MS: u64 = 7 * 24 * 60 * 60 * 1000;
-/// A `NoteBackup` covers the indexes that are read within this time. Half of it is well above the deadline of a read.
+/// The command `NoteBackup` records that a backup is starting, and covers all backups that read the index within this
+/// time. It is reused only during the first half, which leaves far more than the deadline of a read.
 const NOTE_MS: u64 = 60_000;
 
 fn last_backup(store: &dyn ReadStore) -> Result<Option<ClusterTime>, Fault> {
@@ -30,7 +33,8 @@ pub fn is_noted(store: &dyn ReadStore, now: ClusterTime) -> Result<bool, Fault> 
     Ok(last_backup(store)?.is_some_and(|at| now <= at.plus_ms(NOTE_MS / 2)))
 }
 
-/// Dates the new blob of a patch or a compaction, so that it is not retained for earlier backups.
+/// Records when a patch or a compaction wrote a new content, so that its blob is not retained for backups that were
+/// taken earlier.
 pub(crate) fn date_content(store: &mut dyn Store, id: ContentId, now: ClusterTime) -> Result<(), Fault> {
     if last_backup(store)?.is_some()
         && let Some(mut content) = tables::content(store, id)?
@@ -41,7 +45,8 @@ pub(crate) fn date_content(store: &mut dyn Store, id: ContentId, now: ClusterTim
     Ok(())
 }
 
-/// Marks the sources of the slices that compaction replaces in a file.
+/// Marks the contents that `slices` reference for retention, because compaction is replacing these slices in `file`.
+/// Contents written after the latest backup are skipped.
 pub(crate) fn mark(store: &mut dyn Store, file: FileId, slices: &[Slice], now: ClusterTime) -> Result<(), Fault> {
     let Some(backup) = last_backup(store)?.filter(|at| now < at.plus_ms(RETENTION_MS)) else { return Ok(()) };
     for slice in slices {

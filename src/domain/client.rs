@@ -13,9 +13,10 @@ use super::iam::ConditionContext;
 use super::record::declare::{numbered, record};
 use super::response::{Rejection, RejectionKind};
 
-/// Just over what a condition examines, so that a value which was cut still counts as too long.
+/// One byte more than a policy condition examines, so that a value which is truncated here is still recognised as too
+/// long.
 const MAX_HEADER_BYTES: usize = 4097;
-/// A repeated header cannot be decided, however often it is repeated.
+/// A condition on a repeated header cannot be evaluated. Two occurrences show that it is repeated, so no more are kept.
 const MAX_REPEATS: usize = 2;
 
 numbered! {
@@ -130,7 +131,8 @@ impl<'a> ClientRequest<'a> {
     /// The condition keys for a policy. `is_tested` says whether the policy has a condition on a key.
     pub(crate) fn context(&self, is_tested: impl Fn(&str) -> bool) -> ConditionContext {
         let mut context = ConditionContext::default();
-        // An empty value is no address, so a condition on an unknown source counts against the request.
+        // An unknown address becomes an empty value, which does not parse. A `Deny` with a condition on the address
+        // then applies.
         context.add("aws:SourceIp", &self.client.address().map(|address| address.to_string()).unwrap_or_default());
         context.add("aws:SecureTransport", if self.client.is_secure { "true" } else { "false" });
         for sent in self.client.headers.iter().filter(|sent| is_tested(sent.header.condition_key())) {

@@ -34,7 +34,8 @@ struct LocatedEntry<'a> {
     place: EventLocation,
 }
 
-/// Which buckets get the events and fields that only notifications need. One command reads each bucket's rules once.
+/// Caches, for one command, which buckets have notification rules. Some events and fields are recorded only in those
+/// buckets.
 #[derive(Default)]
 struct NotifyingBuckets(BTreeMap<FileId, bool>);
 
@@ -185,12 +186,14 @@ fn removed_versions(
     Ok(removed)
 }
 
-/// During a handover, entries in the heir's tree still have their old owner.
+/// Whether this owner's entries may be in a tree that has a change feed. That includes an account that is being
+/// removed, whose entries are already in another user's tree but still name their old owner.
 fn is_watched(store: &dyn ReadStore, owner: UserId) -> Result<bool, Fault> {
     Ok(tables::live_feed(store, owner)?.is_some() || tables::removal(store, owner)?.is_some())
 }
 
-/// `None` if the entry is in the trash or waits for the reaper, or is below one that does.
+/// Finds the path of an entry. Returns `None` if the entry or one of its ancestors is in the trash or permanently
+/// deleted.
 fn locate<'a>(store: &dyn ReadStore, entry: Option<&'a Entry>) -> Result<Option<LocatedEntry<'a>>, Fault> {
     let Some(entry) = entry else { return Ok(None) };
     let (mut above, mut names) = (Vec::new(), Vec::new());

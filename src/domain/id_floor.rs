@@ -40,14 +40,16 @@ pub(crate) fn raise(store: &mut dyn Store, wall: WallTime, lost_floor: u64) -> R
     let floor = if clock > highest.max(FALLBACK_JUMP) && clock <= MAX_CLOCK {
         clock
     } else {
-        // Even a wrong clock tells two attempts apart.
+        // The clock is unusable as a floor. It still varies the jump, so that two restores of the same backup get
+        // different floors.
         highest.saturating_add(FALLBACK_JUMP + clock % FALLBACK_JUMP)
     };
     for counter in [IdCounter::File, IdCounter::User] {
         counter.set(store, floor.saturating_add(1))?;
     }
     tables::put_last_fence(store, Fence(floor))?;
-    // An open draft may have lost acknowledged patches, so it must not be committed.
+    // An open draft (an uncommitted copy of a file's content) may have lost acknowledged patches. Raising the loss
+    // counter makes its commit fail.
     tables::note_loss(store)?;
     store.put(Table::Meta, keys::meta::ID_FLOOR, &NumberRow(floor).to_bytes())
 }
@@ -74,7 +76,8 @@ pub(crate) fn survivor(store: &dyn ReadStore, id: FileId, file: &File) -> Result
     Ok(if current < version_floor(store, id)? { Some(current) } else { file.survivor })
 }
 
-/// Whether a version that a client has `seen` is known to have survived. Below the floor, only the file's last one is.
+/// Whether a version that a client has `seen` is known not to belong to a lost history. Of the versions below the
+/// floor, this is known only for the one that was current when the floor was set.
 pub(crate) fn has_survived(store: &dyn ReadStore, id: FileId, file: &File, seen: Version) -> Result<bool, Fault> {
     Ok((version_floor(store, id)?..=file.current.version).contains(&seen) || survivor(store, id, file)? == Some(seen))
 }

@@ -75,8 +75,8 @@ pub(crate) fn load(count: u64, weight: u64) -> u128 {
     (u128::from(count) << u64::BITS) / u128::from(weight.max(1))
 }
 
-/// Keeps backups off a small server once it holds its share of all copies. By ring order alone it would get as many as
-/// its predecessor has primaries, whatever its size.
+/// Keeps backups (the copies other than the primary) off a small server once it holds its share of all copies. By ring
+/// order alone it would get as many as its predecessor has primaries, whatever its size.
 pub(crate) struct CopyShareLimit {
     largest_weight: u64,
     /// The [`load`] from which a small server is passed over: a tenth above the mean, so that the ring order usually
@@ -98,8 +98,9 @@ impl CopyShareLimit {
         Self { largest_weight, limit: mean.saturating_add(mean / 10) }
     }
 
-    /// The key by which candidates for a backup are sorted, stably: 0 if the server may hold `copies`, otherwise its
-    /// load. Servers within a fifth of the largest may hold any number, so equal weights leave the ring order as it is.
+    /// The key for a stable sort of the candidates for a backup: 0 if `copies` is within the server's share, and
+    /// otherwise its load. A server with at least four fifths of the largest weight always gets 0, so servers of
+    /// similar size stay in ring order.
     pub(crate) fn excess(&self, copies: u64, weight: u64) -> u128 {
         if weight >= self.largest_weight - self.largest_weight / 5 {
             return 0;
@@ -108,8 +109,8 @@ impl CopyShareLimit {
     }
 }
 
-/// Caps the number of files by which a server that receives consecutive small files may lead. Below the cap, it may
-/// lead by 1/64 of its primaries.
+/// Consecutive small files go to the same primary even if it has slightly more primaries than other servers. This lead
+/// may be 1/64 of its primaries, but at most this many files.
 const MAX_LEAD: u64 = 16;
 
 /// A file server as placement sees it.

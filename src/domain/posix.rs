@@ -13,13 +13,13 @@ use super::{Fault, FileId, Version, WallTime};
 pub const MAX_PATCH_RANGES: usize = 16;
 /// The most data in one patch, which is stored as one blob.
 pub const MAX_PATCH_BYTES: u64 = 64 << 20;
-/// The most slices that one compaction replaces.
+/// The maximum number of slices (the ranges of stored data that make up a patched file) that one compaction replaces.
 pub const MAX_COMPACTED_SLICES: usize = 1024;
 /// Linux's limit for the target of a symbolic link.
 pub const MAX_LINK_BYTES: u64 = 4095;
-/// A lease ends after this time without renewal.
+/// A lease, under which a mount holds its advisory locks, ends after this time without renewal.
 pub const LEASE_MS: u64 = 30_000;
-/// A draft ends after this time without a patch.
+/// A draft, which is a private copy of a file's content, ends after this time without a patch.
 pub const DRAFT_MS: u64 = 10 * 60_000;
 
 /// Nanoseconds since the Unix epoch: the years 1678 to 2261.
@@ -107,7 +107,8 @@ record! {
         pub origin: Version = 5,
         pub writable: bool = 6,
         pub has_properties: bool = 7,
-        /// `None` for a file, and for a directory that has not been empty since schema 1.
+        /// The number of subdirectories. `None` for a file, and if it is unknown: schema 1 did not count them, and
+        /// counting starts only once a directory is empty.
         pub subdirectories: Option<u64> = 8,
     }
 }

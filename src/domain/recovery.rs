@@ -1,6 +1,7 @@
 //! The changes that an offline recovery makes to a state, outside of the log.
 //!
-//! The state may be older than the cluster was, so ids, fences and epochs that it does not know may be in use.
+//! The recovered state may lack the cluster's latest changes, so ids, fencing tokens and epochs that it does not know
+//! may be in use.
 
 pub use crate::id_floor::id_floor;
 use crate::id_floor::raise;
@@ -24,7 +25,8 @@ pub fn generation_counter(store: &dyn ReadStore) -> Result<u32, Fault> {
     u32::try_from(row.map_or(0, |row| row.0)).map_err(|_| Fault("the stored generation is out of range".to_owned()))
 }
 
-/// Starts the generation with `counter` in a state of schema 3 or later: raises the id floor and enters safe mode.
+/// Starts the generation with `counter` in a state of schema 3 or later. It raises the id floor, from which new ids
+/// continue, and enters safe mode.
 ///
 /// Returns how far the log index must skip ahead: [`GAP`] for each generation between the state's and the new one.
 ///
@@ -46,7 +48,8 @@ pub fn begin_generation(
     if IdCounter::File.peek(store)?.max(lost_floor) > MAX_ID {
         return Err(Fault(format!("no ids are left for generation {counter}")));
     }
-    // The file servers are expected to be ahead of these records.
+    // Forget which log positions were sent to file servers. After a recovery the servers are expected to have seen
+    // later ones, which is no evidence of another rollback.
     safe_mode::put_sent_positions(store, Vec::new())?;
     // A new epoch makes each file server register again and report its inventory. Its copies keep counting meanwhile.
     for mut server in tables::servers(store)? {

@@ -171,8 +171,8 @@ impl RedundancyModel {
 
     /// Whether a job may replace the recorded copies `old` by good copies on the servers `new`.
     ///
-    /// A drain is an operator's order, so it may give up a machine or zone for which no other server accepts files. It
-    /// never goes below `copies` disks or `min_copies` machines.
+    /// An operator has asked for a drain explicitly, so a drain may leave the extent on fewer machines or zones if the
+    /// servers that accept files cannot provide as many. It never goes below `copies` disks or `min_copies` machines.
     pub fn may_replace(&self, old: &[Replica], new: &[ServerId]) -> bool {
         let (before, after) = (Margin::of_copies(self.holders(old)), self.margin_on(new));
         let mut dropped = self.holders(old).filter(|server| !new.contains(&server.server_id));
@@ -188,7 +188,8 @@ impl RedundancyModel {
     /// sufficient without it. Copies on the `suspect` servers are not relied on.
     pub fn may_erase(&self, extent: &Extent, server: ServerId, suspect: &BTreeSet<ServerId>) -> bool {
         let mut holders = self.holder_ids(&extent.replicas);
-        // A server stores one copy of a blob, so a recorded copy there has already replaced the released one.
+        // A server stores one copy of a blob, so a recorded copy there has already replaced the copy that is to be
+        // erased.
         if holders.contains(&server) || RedundancyBug::ErasesNeededCopy.is_injected() {
             return true;
         }

@@ -85,7 +85,7 @@ choice! {
             inode: Box<Inode> = 1,
             parents: Vec<Inode> = 2,
         } = 31,
-        /// A draft with its size, or a lease.
+        /// The id and size of a draft (a private copy of a file's content), or the id of a mount's lease with size 0.
         Handle {
             id: u64 = 1,
             size: u64 = 2,
@@ -108,7 +108,7 @@ numbered! {
     pub enum RejectionKind as "rejection" {
         InvalidRequest = 1,
         InvalidPath = 2,
-        /// Never stored: an account that is disabled may be enabled again.
+        /// Never stored in an idempotency record, because a disabled account may be enabled again.
         Unauthenticated = 3,
         Forbidden = 4,
         NotFound = 5,

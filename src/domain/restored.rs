@@ -227,8 +227,8 @@ pub fn decode_row(table: Table, key: &[u8], value: &[u8]) -> Result<BackupRow, F
     })
 }
 
-/// Selects the extents that belong in a backup: those of referenced contents and of their pieces. Unfinished uploads
-/// and dead contents are excluded.
+/// Selects the extents that belong in a backup: those of referenced contents, including the parts of multipart
+/// contents. Unfinished uploads and unreferenced contents are excluded.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BackupExtentFilter {
     last: Option<(ContentId, Option<ContentId>)>,
@@ -275,7 +275,8 @@ impl BackupExtentFilter {
     }
 }
 
-/// Whether a backup includes the content in this row. A piece counts only as part of its multipart content.
+/// Whether a backup includes the content in this row. A piece (one part of a completed multipart upload) is included
+/// only through its multipart content.
 ///
 /// # Errors
 /// When a row cannot be read.
@@ -381,7 +382,8 @@ fn require_valid(is_valid: bool, problem: &str) -> Result<(), RuleError> {
 /// The value from which a counter of the backup continues.
 pub(crate) fn restored_counter(store: &dyn ReadStore, number: u64) -> Result<u64, RuleError> {
     require_valid(number <= MAX_ID, "a counter is out of range")?;
-    // The floor that ends the restore replaces the gap, which could put the counter ahead of the clock.
+    // From schema 3, the restore ends by raising all counters to a floor that is derived from the wall clock. `GAP` is
+    // then not added, because it could put the counter ahead of that floor.
     Ok(if super::id_floor::is_supported(store)? { number } else { number.saturating_add(GAP) })
 }
 

@@ -47,7 +47,8 @@ pub use slices::*;
 pub use uploads::*;
 pub use versions::*;
 
-// Rows hold these values, but the attributes and terms that also hold them must not depend on rows.
+// These types are used in rows. They are defined in `attributes` and `terms`, which also use them and must not depend
+// on this module.
 pub use super::attributes::{Acl, AclGrant, AclGrantee, AclPermission, ObjectLockMode};
 pub use super::terms::VersionId;
 
@@ -134,8 +135,8 @@ record! {
         pub(crate) with_files: u64 = 2,
         /// Its names in `DeletedNames`, which `all` does not include.
         pub(crate) deleted: u64 = 3 since super::Schema::SECOND,
-        /// The directories among `all`. `None` while `all` is 0, and if the directory has not been empty since schema
-        /// 1.
+        /// The number of directories among `all`. `None` while `all` is 0, and if it is unknown: schema 1 did not count
+        /// them, and counting starts only once a directory is empty.
         pub(crate) directories: Option<u64> = 4 since super::Schema::SECOND,
     }
 }
@@ -259,7 +260,7 @@ record! {
     pub struct RestoreProgress as "restore" {
         /// SHA-256 of the backup's index.
         pub backup: Sha256 = 1,
-        /// The number of rows restored so far, as in the other counters.
+        /// The number of entries restored so far. The other counters do the same for their kinds of rows.
         pub entries: u64 = 2,
         pub users: u64 = 3,
         pub grants: u64 = 4,

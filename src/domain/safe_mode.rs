@@ -1,6 +1,8 @@
 //! Safe mode: a replicated flag that stops every deletion of stored bytes until an operator has looked at its cause.
 //!
-//! Reads, writes and repairs continue. The flag exists from [`Schema::SECOND`](crate::Schema::SECOND) on.
+//! Reads, writes and repairs continue. The flag exists from [`Schema::SECOND`](crate::Schema::SECOND) on. One cause is
+//! a *rewind*, or rollback: the directory's log has returned to an earlier position, so the index may lack files whose
+//! data the file servers still hold.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +31,7 @@ numbered! {
         IndexRestored = 4,
         /// A file server has seen a later commit index than the directory has.
         DirectoryBehind = 5,
-        /// Inventories found too many copies that no record names.
+        /// Inventories of the file servers found too many orphans, which are copies that the index does not reference.
         TooManyOrphans = 6,
     }
 }
@@ -70,7 +72,7 @@ record! {
         pub(crate) highest_era_seen: u64 = 2,
         /// At most one per file server.
         pub(crate) orphans: Vec<OrphanCount> = 3,
-        /// When safe mode was last turned off. Every quarantine starts again then.
+        /// When safe mode was last turned off. The quarantine period of every orphan restarts at that time.
         pub(crate) accepted_at: ClusterTime = 4,
         /// When an admin last confirmed the index while safe mode was off.
         pub(crate) confirmed_at: Option<ClusterTime> = 5 since Schema::THIRD,
@@ -97,7 +99,7 @@ record! {
 }
 
 record! {
-    /// The highest log position that a file server may have been sent.
+    /// The highest log position that the directory may have sent to a file server.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
     pub struct SentPosition as "sent log position" {
         pub server_id: ServerId = 1,
@@ -135,7 +137,9 @@ pub fn is_rolled_back(store: &dyn ReadStore) -> Result<bool, Fault> {
     Ok(causes(store)?.iter().any(|cause| cause.reason.is_rewind()))
 }
 
-/// Whether a file server that is ahead, in `seen_era`, only confirms the rollback that safe mode is on for.
+/// Whether safe mode already covers the rollback that a file server reveals by being ahead of the directory. This is
+/// true if `DirectoryBehind` is a cause and `seen_era`, the server's era, is no higher than the highest era reported so
+/// far.
 ///
 /// # Errors
 /// When the storage fails.

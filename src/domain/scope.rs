@@ -22,15 +22,16 @@ pub struct AccessScope {
     pub upload_only: bool,
     /// The key may change bucket settings, publish, delete versions and bypass governance.
     pub manage: bool,
-    /// Who sent the request. It differs from `user` if the request is delegated, and is user 0 if it is anonymous.
+    /// Who sent the request; user 0 if it is anonymous. It differs from `user` if the request is *delegated*: a bucket
+    /// policy or an ACL admits it, and it runs as the bucket's owner.
     pub author: UserId,
     /// The bucket whose policy has been evaluated for this request, with the full context that S3 provides.
     pub authorized_in: Option<FileId>,
 }
 
 impl AccessScope {
-    /// The scope of a request without credentials. User 0 has no account, so it reaches nothing unless a permit
-    /// delegates it.
+    /// The scope of a request without credentials. User 0 has no account, so the request can access nothing unless a
+    /// bucket policy or an ACL admits it.
     pub const ANONYMOUS: Self = Self {
         key: AccessKey(0),
         user: UserId(0),

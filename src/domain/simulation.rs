@@ -10,7 +10,7 @@ use ringmaster_types::simulation::tuned;
 use ringmaster_types::{rare_paths, simulated_bugs};
 
 simulated_bugs! {
-    /// Rules of the redundancy model that a trial switches off.
+    /// Bugs that a simulation can inject. Each disables one rule that protects the redundancy of data.
     pub enum RedundancyBug {
         ErasesNeededCopy = "erases_needed_copy",
         DrainIgnoresMachines = "drain_ignores_machines",
@@ -18,7 +18,7 @@ simulated_bugs! {
 }
 
 rare_paths! {
-    /// Counted on each replica that applies the entry.
+    /// Rare code paths whose executions the simulator counts. Each replica that applies a log entry counts separately.
     pub enum DomainRarePath {
         RetryAnswered = "retry answered from its idempotency record",
         SessionEndedBeforeCommit = "session ended before the commit",
@@ -33,13 +33,14 @@ rare_paths! {
 }
 
 ringmaster_types::simulated_bugs! {
-    /// Each removes one protection that the product once lacked.
+    /// Bugs that a simulation can inject. Each removes one protection that the product once lacked.
     pub enum HealthBug {
         /// Health reports see only the extents that are queued for repair.
         HealthFromRepairQueue = "health_from_repair_queue",
-        /// A restore stores the backup's `copies` without starting a sweep.
+        /// A restore stores the backup's `copies` setting without starting the background scan that applies it to
+        /// existing files.
         RestoreWithoutSweep = "restore_without_sweep",
-        /// The audit does not queue the short extents that it finds.
+        /// The redundancy audit does not queue repairs for the under-replicated extents that it finds.
         NoRedundancyAudit = "no_redundancy_audit",
     }
 }

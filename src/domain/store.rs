@@ -81,7 +81,7 @@ tables! {
     Policy = "policy",
     /// schema version, next ids, counters, and the marks that `consensus` keeps (its keys start with `raft.`)
     Meta = "meta",
-    /// hold_id → start and expiry times
+    /// hold_id → start and expiry times of a hold, with which a backup suspends the deletion of garbage
     Holds = "holds",
     /// parent file_id, name → file_id: directories without a file anywhere below, which are not in `Names`
     Bare = "bare",
@@ -117,7 +117,7 @@ tables! {
     Sessions = "sessions",
     /// sequence number → audit record
     Audit = "audit",
-    /// user_id of an account that is being removed → heir and progress
+    /// user_id of an account that is being removed → the user who receives its files, and the progress
     Removals = "removals",
     /// SHA-256 of an invitation → creator and expiry time
     Invites = "invites",
@@ -148,13 +148,13 @@ tables! {
     Notifications = "notifications",
     /// file_id → when it was last patched: the files that await compaction or a digest
     Patched = "patched",
-    /// user_id, draft id → content
+    /// user_id, draft id → content of a draft, which is a private, patchable copy of a file
     Drafts = "drafts",
     /// user_id, lease id → expiry and locked files
     Leases = "leases",
     /// file_id → advisory locks
     RangeLocks = "range_locks",
-    /// blob_id → content_id, offset: the extents that are written off
+    /// blob_id → content_id, offset: the extents that an admin has written off as lost
     LostBlobs = "lost_blobs",
     /// file_id → label
     #[cfg(feature = "next-schema")]
@@ -248,11 +248,12 @@ pub type Row = (Vec<u8>, Vec<u8>);
 #[doc(hidden)]
 #[derive(Default)]
 pub struct CommandWork {
-    /// See `allowance`.
+    /// The estimated cost of the command's loops so far, in nominal nanoseconds. The `allowance` module limits it.
     pub(crate) spent: Cell<usize>,
-    /// See `rules::prepared_policy`. It is untyped because this module must not depend on the rules.
+    /// The command's cache of bucket policies, used by `rules::prepared_policy`. It is untyped because this module must
+    /// not depend on the rules.
     pub(crate) policies: OnceCell<Box<dyn Any>>,
-    /// See `rules::group_grants`.
+    /// The command's cache of grants to groups, used by `rules::group_grants`.
     pub(crate) group_grants: OnceCell<Box<dyn Any>>,
     /// The command has written a grant or a membership, so `group_grants` may be outdated.
     pub(crate) has_changed_grants: Cell<bool>,
@@ -275,13 +276,15 @@ pub trait ReadStore {
     /// it, and there is no default so that none can forget to.
     fn scope(&self) -> Option<&AccessScope>;
 
-    /// The work of the command that is being applied; `None` in a query. A wrapper used in a command must forward it.
+    /// The state shared by the steps of the command that is being applied; `None` in a query. A wrapper used in a
+    /// command must forward it.
     #[doc(hidden)]
     fn work(&self) -> Option<&CommandWork> {
         None
     }
 
-    /// The origin of the request. A wrapper must forward it; with the default, every conditional `Deny` applies.
+    /// The origin of the request, which the conditions of bucket policies test. A wrapper must forward it: the default
+    /// is an unknown origin, for which every conditional `Deny` statement applies.
     #[doc(hidden)]
     fn origin(&self) -> RequestOrigin<'_> {
         RequestOrigin::Unknown

@@ -21,8 +21,8 @@ record! {
         /// The lock tokens that the request presents, which allow it to change locked entries. From schema 2, nothing
         /// is written, created or moved if one of these locks has ended.
         pub shown: Vec<LockProof> = 6,
-        /// The expiry time of a node-generated key's record. Only that node knows the key, and all its retries send the
-        /// same time. `None` for a client's key, whose record lives as long as the policy specifies.
+        /// When the idempotency record expires, if a node generated the key. Only that node knows the key, and all its
+        /// retries send the same time. `None` for a client's key, whose record lives as long as the policy specifies.
         pub until: Option<ClusterTime> = 7,
         /// Directories that the change creates on the way to its path stay when they become empty. False for S3, whose
         /// prefixes exist only while they contain something.
@@ -50,7 +50,8 @@ record! {
 }
 
 record! {
-    /// A lock token as `apply` sees it. The user's token reads `fence.mac`; only the hash of the mac is kept.
+    /// A lock token as `apply` sees it. The user's token has the form `fence.mac`, where the fence is the lock's unique
+    /// number. Only the hash of the MAC is kept.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct LockProof as "lock token" {
         pub fence: Fence = 1,
@@ -149,7 +150,8 @@ record! {
         pub server_id: ServerId = 1,
         pub epoch: Epoch = 2,
         pub copy_id: CopyId = 3,
-        /// Cluster time at the placement of the write, or at the last `HEAD` that renewed the receipt.
+        /// The cluster time when the file servers were chosen for the write, or when a `HEAD` request to the server
+        /// last renewed the receipt.
         pub received_at: ClusterTime = 4,
     }
 }
@@ -221,11 +223,12 @@ impl UploadPurpose {
 pub const MAX_EXTENTS_ADDED: usize = 40;
 /// The highest number of a part.
 pub const MAX_PARTS: u32 = 10_000;
-/// The most parts in one `AddPieces`: each touches two rows, or twenty where one is left out before it.
+/// The most parts in one `AddPieces`. Each touches two rows, or twenty if an uploaded part before it is omitted from
+/// the list and must be discarded.
 pub const MAX_PIECES_ADDED: usize = 250;
 
 record! {
-    /// A part that becomes a piece.
+    /// An uploaded part that is to become a piece, which is a section of the completed multipart content.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct NewPiece as "new piece" {
         pub number: u32 = 1,
@@ -239,8 +242,8 @@ pub const EXTENT_UNIT: u64 = 64;
 
 record! {
     /// The new replicas of an extent, in order. The change takes effect only if the extent still has this blob and
-    /// `placement_rev`, every new copy is still valid, and the number of valid copies does not fall below both its
-    /// previous value and the policy's.
+    /// `placement_rev`, and every new copy is still valid. It may reduce the number of valid copies only as far as the
+    /// policy's `copies`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ReplicaSetChange as "change of copies" {
         pub at: ExtentAt = 1,

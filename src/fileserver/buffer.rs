@@ -15,8 +15,8 @@ pub(crate) const POOLED_BYTES: usize = 1024 * 1024;
 static POOLS: [AlignedBufferPool; 2] = [
     // Enough for a dozen transfers, which use two each.
     AlignedBufferPool::new(POOLED_BYTES, 24),
-    // Downloads fall back to single chunks when many stall. The allocator would keep half a MiB of those for each
-    // thread.
+    // When many downloads stall, they fall back to buffers of one chunk. Without this pool, the allocator would keep
+    // half a MiB of such freed buffers for each thread.
     AlignedBufferPool::new(CHUNK_BYTES, 128),
 ];
 

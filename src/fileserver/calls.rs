@@ -22,9 +22,10 @@ use ringmaster_types::{ClusterId, Generation, PublicKey};
 
 /// A later response is useless, because the next heartbeat has been sent by then.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The directory calls this server back and waits for a quorum before it responds.
+/// Registration needs a long timeout, because the directory calls this server back and waits for a quorum before it
+/// responds.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The directory may have to commit something for each item.
+/// An inventory report needs a long timeout, because the directory may have to commit a change for each listed copy.
 const INVENTORY_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Enough for the addresses of ten thousand file servers.
@@ -117,7 +118,8 @@ impl DirectoryCalls {
         result
     }
 
-    /// A response to a request of an earlier generation is void, even if it is a refusal.
+    /// Fails if this server has left `generation` since the request was sent. The response must then be ignored, even
+    /// if it is a refusal.
     fn check_unchanged(&self, generation: Generation) -> Result<(), DirectoryCallError> {
         let now = self.stamp().generation;
         if now == generation {
@@ -174,7 +176,8 @@ impl DirectoryCalls {
         let request = sent.headers().fold(request, |request, (name, value)| request.header(name, value));
         let response = request.send().await.map_err(|error| DirectoryCallError::Unreachable(describe_error(&error)))?;
         let status = response.status();
-        // A node that is still starting names no generation.
+        // Server errors skip the generation check, because a node that is still starting responds without generation
+        // headers.
         if let Some(guard) = self.guard.as_ref().filter(|_| !status.is_server_error()) {
             guard.check(response.headers()).await.map_err(DirectoryCallError::Generation)?;
             self.check_unchanged(sent.generation)?;

@@ -34,8 +34,8 @@ impl CrashVerification {
     }
 
     /// Runs a pending crash verification. Call it right after an inventory, so that the directory knows which copies
-    /// are missing. `misses` is the store's count from before that inventory. If it has grown, a loss may have gone
-    /// unreported, and the next inventory decides.
+    /// are missing. `misses` is the value of `BlobStore::misses` before that inventory. If that counter has grown
+    /// since, a lost copy may have gone unreported, so the verification stays pending until the next inventory.
     pub(super) async fn verify(&self, misses: u64) {
         let unverified = lock_identity(&self.identity).unverified_writes();
         let Some(unverified) = unverified else { return };

@@ -37,7 +37,8 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// How often the certificate's age is checked, so that a machine renews soon after a suspend.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// How long a new disk waits while another one of its process joins. That one may hang.
+/// How long a new disk waits for another disk of the same process to finish joining. The wait is bounded because that
+/// disk may hang.
 const MAX_TURN_WAIT: Duration = Duration::from_secs(10);
 
 /// The disks of one process. The first to join uses up the join token; the directory accepts that token for the others

@@ -1,7 +1,8 @@
 //! Keeps this file server with one generation of its cluster.
 //!
 //! Every message from a directory node passes [`GenerationGuard::check`], whether it is a request or a response. A
-//! newer generation is written to disk before the message takes effect; an older or rival one is refused.
+//! newer generation is written to disk before the message takes effect. An older generation is refused, and so is a
+//! rival one, which has the same number but comes from a different recovery.
 
 use std::sync::{Arc, Weak};
 
@@ -19,7 +20,7 @@ pub(super) struct GenerationGuard {
     /// Weak, so that a lingering connection does not keep the data directory locked.
     identity: Weak<Mutex<FileServerIdentity>>,
     store: Arc<BlobStore>,
-    /// A cache of the stored stamp, which requests can read without waiting for a write.
+    /// A cache of the stored cluster id and generation, which requests can read without waiting for a disk write.
     own: RwLock<GenerationStamp>,
 }
 

@@ -50,8 +50,8 @@ simulated_bugs! {
         NoSegmentExamination = "no_segment_examination",
         /// Inventories trust the index, and do not check that the segments exist.
         InventoryIgnoresSegments = "inventory_ignores_segments",
-        /// A start adds pack records to the index without syncing them. It skips both syncs, because each hides the
-        /// other.
+        /// At startup, pack records are added to the index without being synced first. Both syncs on that path are
+        /// skipped, because either one alone would hide the bug.
         NoReplaySync = "no_pack_replay_sync",
         /// The directory's log position is stored but ignored, so a directory that was rolled back is obeyed.
         NoLogPositionGuard = "no_log_position_guard",

@@ -42,7 +42,8 @@ struct ServerIdentityRecord {
     uuid: ServerUuid,
     cluster_id: Option<ClusterId>,
     server_id: Option<ServerId>,
-    /// The incarnation that was admitted last.
+    /// The incarnation that the directory admitted last. An incarnation is a random id that the server generates for
+    /// each registration.
     #[serde(default)]
     incarnation: Option<Incarnation>,
     /// The incarnation being registered. It may already be admitted if the response was lost.
@@ -109,7 +110,8 @@ pub(super) fn check_in_place(dir: &Path, uuid: ServerUuid) -> anyhow::Result<()>
     Ok(())
 }
 
-/// A panic leaves the record as it is on disk, because memory is changed after the write.
+/// Locks the identity. Even after a panic under the lock, the record matches the file, because it is changed in memory
+/// only after it has been written.
 pub(super) fn lock_identity(identity: &Mutex<FileServerIdentity>) -> MutexGuard<'_, FileServerIdentity> {
     identity.lock()
 }
@@ -339,7 +341,8 @@ impl FileServerIdentity {
         self.save(ServerIdentityRecord { closed: !self.machine_crashed(), ..self.record.clone() })
     }
 
-    /// Only a server that `rejoins` an index which may not know it accepts another id.
+    /// Fails if the data directory belongs to another cluster or server id. A new server id is accepted only with
+    /// `rejoins`, which means that the index may no longer know this server, as after a recovery.
     fn check_bound(&self, cluster_id: ClusterId, server_id: ServerId, rejoins: bool) -> anyhow::Result<()> {
         match self.bound() {
             Some((own, _)) if own != cluster_id => bail!(

@@ -92,7 +92,8 @@ pub(super) async fn receive_hashed_copy<E: Into<Box<dyn Error + Send + Sync>>>(
         if let Some(expected) = new.length.filter(|expected| *expected < received) {
             return Err(IntakeError::WrongLength { got: received, expected });
         }
-        // A full piece waits for the next byte, so that the last one is written and committed in one step.
+        // A full buffer is written only when more data arrives, so that the last buffer can be written and committed in
+        // one blocking task.
         let mut rest = piece.fill(&frame);
         while !rest.is_empty() {
             output.wait().await?;
@@ -113,7 +114,8 @@ pub(super) async fn receive_hashed_copy<E: Into<Box<dyn Error + Send + Sync>>>(
     blocking(move || commit(write()?, digest_source)).await?
 }
 
-/// The copy that is being written. It is removed on a blocking thread, because removing a large file takes time.
+/// The copy that is being written. If it is dropped unfinished, its file is removed on a blocking thread, because
+/// removing a large file takes time.
 struct PipelinedCopyWriter {
     store: Arc<BlobStore>,
     new: NewCopy,
@@ -196,7 +198,8 @@ mod tests {
         let room = BlobStoreOptions { capacity: None, pack_below: 1000 };
         let store = BlobStore::open(dir.path(), room, SharedClock::system()).expect("opens");
         let new = NewCopy { blob_id: BlobId(1), copy_id: CopyId(1), length: None, replaces: None };
-        // In a pack, in the part that is written directly, and in the unaligned end.
+        // Flip a bit in a packed copy, in the part of a large copy that is written with direct I/O, and in its
+        // unaligned tail.
         for (size, at) in [(1000, 999), (900_000, 0), (900_000, 899_999)] {
             let (bytes, mut crc) = (vec![7; size], BlobCrc::default());
             crc.update(&bytes);

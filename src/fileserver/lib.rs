@@ -85,7 +85,7 @@ pub struct FileServerOptions {
     /// The URL at which directory nodes and other file servers reach this server.
     pub advertise: String,
     pub zone: String,
-    /// The name of the server's machine; empty for the host of `advertise`.
+    /// The name of the server's machine. If it is empty, the host in the `advertise` URL is used.
     pub machine: String,
     /// The URLs of directory nodes. The server discovers further nodes through them.
     pub directory: Vec<String>,
@@ -164,7 +164,8 @@ impl FileServerOptions {
 struct DiskProcessState {
     fence: SyncFence,
     siblings: Arc<SiblingDisks>,
-    /// Whether any unclean stop counts as a crash. A disk whose sync has failed often refuses the fence's marker too.
+    /// Whether any unclean stop is treated as a machine crash, after which recent writes are verified. Normally `fence`
+    /// records a failed sync in a marker file, but a disk whose sync has failed often cannot write that file either.
     verifies_unclean_stop: bool,
 }
 
@@ -383,7 +384,8 @@ async fn supervise(
         let joined = tokio::select! {
             joined = member => joined,
             refused = certificate_renewal => refused,
-            // Do not announce a clean stop, which would postpone the repairs.
+            // A disk sync has failed. Stop without announcing a clean shutdown, because the directory would then
+            // postpone the repair of this server's copies.
             failure = fence.closed() => Err(failure),
         };
         stop.cancel();

@@ -3,10 +3,10 @@
 //! Every call that moves data has a *cost*, an estimate of the disk time that it takes. The clients' cost per second is
 //! their *load*. Heartbeats report it, and the leader slows ordinary repair in proportion.
 //!
-//! The repair of last copies is never slowed, but enough clients could still crowd it out of the disk, the network and
-//! the processors. So while it runs here, the first half of each period is *reserved*: clients that have spent a small
-//! allowance wait for the second half. Periods follow the cluster's agreed time, so that source and target are free at
-//! the same moment.
+//! The repair of an extent that has only one copy left is never slowed, but enough clients could still crowd it out of
+//! the disk, the network and the processors. So while such a repair runs here, the first half of each 400 ms period is
+//! *reserved* for it: clients that have spent a small allowance wait for the second half. Periods follow the cluster's
+//! agreed time, so that source and target are free at the same moment.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep};
 
 use ringmaster_platform::clock::SharedClock;
 
-/// The minimum cost of a call. A read from the page cache takes less here, but also occupies a directory node.
+/// The minimum cost of a call. A read from the page cache takes less time on this server, but it also causes work on a
+/// directory node.
 const MIN_CALL_COST: Duration = Duration::from_millis(2);
 /// A call costs its duration up to this limit. A longer one is usually waiting for the network.
 const MAX_CALL_COST: Duration = Duration::from_millis(250);
@@ -29,13 +30,14 @@ const NANOS_PER_BYTE: u64 = 10;
 const AVERAGING_WINDOW: Duration = Duration::from_secs(3);
 
 const PERIOD_MS: u64 = 400;
-/// The longest wait of a client. It is below the 250 ms after which a directory node sends a second batch past a slow
-/// one.
+/// The reserved part of each period, and thus the longest wait of a client. It is below the 250 ms after which a
+/// directory node considers a batch slow and sends the next one without waiting for it.
 const RESERVED_MS: u64 = 200;
 /// The cost that clients may cause in the reserved time, so that light use never waits.
 const ALLOWANCE: Duration = Duration::from_millis(20);
-/// Repair extends the reservation by this multiple of its own cost. It thus lasts without a break only if repair uses
-/// at least 5 % of this server, and a single repaired copy hardly delays anybody.
+/// Each repair call prolongs the time in which periods are reserved by this multiple of its cost. The reservation is
+/// thus continuous only if repair uses at least 5 % of this server, and a single repaired copy hardly delays any
+/// client.
 const RESERVATION_PER_COST: u32 = 20;
 /// The reservation ends at most this long after the repair.
 const MAX_RESERVATION: Duration = Duration::from_secs(1);

@@ -112,7 +112,8 @@ impl PositionFile {
         let mut file = fs::private().create(true).truncate(true).open(&temporary)?;
         file.write_all(&serde_json::to_vec(&PositionFileContents { format: FORMAT, position })?)?;
         file.sync_all()?;
-        // A power cut may undo the rename. That leaves an earlier position, which is still true.
+        // The folder is not synced, so a power cut may undo the rename. That leaves an earlier position, which is still
+        // a valid lower bound.
         fs::rename(&temporary, &self.path)
     }
 }

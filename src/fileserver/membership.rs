@@ -225,7 +225,8 @@ impl FileServerMembership {
             tokio::select! {
                 () = stop.cancelled() => break,
                 _ = ticks.tick() => self.measure(),
-                // Uploads that this server has just failed wait until the directory knows why.
+                // Send a heartbeat as soon as the disk starts or stops refusing writes, because the uploads that failed
+                // here wait until the directory has learned the reason.
                 Ok(()) = refusal.changed() => self.measure(),
                 Ok(()) = prober.changed() => self.on_probed(),
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.start_registration(),
@@ -309,7 +310,7 @@ impl FileServerMembership {
         self.view.send_if_modified(|view| std::mem::replace(&mut view.confirmed, confirmed) != confirmed);
     }
 
-    /// Persists the pending incarnation if needed, then registers with the next node.
+    /// Persists the random id of this registration (its incarnation) if needed, then registers with the next node.
     fn start_registration(&mut self) {
         if let Some(registration) = self.registration {
             return self.register(registration);
@@ -332,8 +333,10 @@ impl FileServerMembership {
         let now = Instant::now();
         self.register_at = Some(now + HEDGE_DELAY);
         let generation = self.calls.stamp().generation;
-        // A recovered index may be older than this server. Then it has not removed the server, and assigns a new id.
-        // An admin's token does the same after a rollback or a removal, but only when the process starts.
+        // A recovered index may date from before this server joined. The server then registers without its id and
+        // accepts a new one, so that it is not mistaken for a removed server. A join token that an admin created for
+        // this server has the same effect after a rollback or a removal, but only until the first admission of this
+        // process.
         let token = self.readmission.as_ref().and_then(|request| request.token.as_ref()?.read().ok());
         let is_invited = token.is_some_and(|token| token.id.0 & AUTOMATIC_TOKEN_BITS != AUTOMATIC_TOKEN_BITS);
         let rejoins = generation != self.admitted_in || (is_invited && self.admitted_at.is_none());
@@ -406,8 +409,8 @@ impl FileServerMembership {
         self.register_at = Some(Instant::now() + self.backoff());
     }
 
-    /// Capabilities expire by the cluster's agreed time. The value lags by the response's transit time, at most the
-    /// heartbeat timeout.
+    /// Adopts the cluster's agreed time from a response, because the expiry of capabilities is checked against it. The
+    /// value is behind by the response's transit time.
     fn update_agreed_time(&self, now_ms: Option<u64>) {
         if let Some(now_ms) = now_ms {
             self.clock.agreed_is(now_ms, "the directory nodes");

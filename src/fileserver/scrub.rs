@@ -323,7 +323,7 @@ impl Scrubber {
         let store = Arc::clone(&self.store);
         self.file.mark_saved();
         match blocking(move || -> anyhow::Result<()> {
-            // An empty mount point, or another disk, must not get the file.
+            // Do not write the file if the disk was unmounted or exchanged, so that the path now leads somewhere else.
             store.check_in_place()?;
             Ok(file.write(&progress)?)
         })

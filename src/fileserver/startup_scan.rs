@@ -41,8 +41,9 @@ async fn count(store: &Arc<BlobStore>, stop: &CancellationToken) -> anyhow::Resu
 }
 
 async fn migrate(store: &Arc<BlobStore>, mut view: watch::Receiver<MembershipView>, stop: &CancellationToken) {
-    // Wait for the admission, which records the last segments written before a power cut. New segments would be
-    // mistaken for those.
+    // Wait until the directory has admitted this server. Only then is it recorded which pack segments a power cut may
+    // have damaged, namely the newest ones. Segments that the migration wrote earlier could be mistaken for those after
+    // another restart.
     let admitted = async { view.wait_for(|view| view.epoch.is_some()).await.is_ok() };
     if stop.run_until_cancelled(admitted).await != Some(true) {
         return;

@@ -45,7 +45,8 @@ impl MembershipView {
         }
     }
 
-    /// The reason why `/readyz` fails, so that no other file server is stopped yet.
+    /// The reason why `/readyz` should fail, if any. A failure tells an operator that it is not yet safe to stop
+    /// another file server.
     pub(super) const fn not_ready(&self) -> Option<&'static str> {
         if self.hangs {
             Some("the disk does not respond")

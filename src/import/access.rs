@@ -1,8 +1,8 @@
-//! Keeps every object at most as exposed as it is at the source.
+//! Ensures that an import never makes an object more widely accessible than it is at the source.
 //!
-//! Replaying a history makes old versions current for a moment, and a failure can leave one so. The policy therefore
-//! allows nothing until the comparison has passed, and a later run withdraws its `Allow` statements before it takes
-//! that risk again.
+//! A key's versions are copied oldest first, so each old version is current for a moment, and stays current if the
+//! import fails. The `Allow` statements of the bucket policy are therefore set only after both sides have been
+//! compared. A later run withdraws them before it copies further old versions.
 
 use std::cell::Cell;
 
@@ -95,7 +95,8 @@ impl<'a> ImportAccessGuard<'a> {
             match self.status(setting).await? {
                 (SettingSyncStatus::Outdated, _) if setting == POLICY => self.withdraw().await?,
                 (SettingSyncStatus::Outdated, _) => job.apply(ACL, None).await?,
-                // Record an equal policy that was set at the destination, so that it can be withdrawn.
+                // The destination already has the source's policy. Record it in the journal as imported, so that the
+                // import may later withdraw its `Allow` statements.
                 (SettingSyncStatus::Equal, dest) if setting == POLICY => job.apply(POLICY, dest.as_deref()).await?,
                 _ => {}
             }

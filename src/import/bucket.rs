@@ -21,7 +21,8 @@ use crate::settings::{ACL, CORS, LIFECYCLE, OBJECT_LOCK, POLICY, TAGS};
 
 /// Large bodies in flight. Each needs about 2 MiB of buffers.
 const MAX_STREAMS: usize = 16;
-/// The import stops after this many keys in a row have exhausted their retries. Fewer may be damaged objects.
+/// The import stops after this many keys in a row have exhausted their retries. A shorter run of failures may be caused
+/// by damaged objects rather than an outage.
 const MAX_FAILURES_IN_A_ROW: usize = 64;
 /// Objects that are requested anonymously from both sides when a policy is set.
 const SAMPLES: usize = 32;
@@ -208,7 +209,8 @@ impl BucketImport<'_> {
         Box::pin(replay.run()).await
     }
 
-    /// In a versioned bucket, a 404 does not prove that the older versions are gone.
+    /// Whether the source certainly lacks the key. Always false for a versioned bucket, where a 404 does not prove that
+    /// the older versions are gone.
     async fn is_absent_at_source(&self, key: &str) -> bool {
         let job = self.job;
         !job.traits.is_versioned

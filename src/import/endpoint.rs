@@ -13,13 +13,14 @@ use crate::signature::{SigV4Credentials, SortedHeaderMap, encode, encode_path};
 use crate::xml;
 use ringmaster_platform::clock::SharedClock;
 
-/// A page of 1,000 versions, each with the longest key and the largest metadata, is smaller.
+/// Size limit for a response document. It exceeds a listing page of 1,000 versions, each with the longest key and the
+/// largest metadata.
 const MAX_DOCUMENT_BYTES: usize = 32 << 20;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
-/// One S3 store. The source accepts only `GET` and `HEAD` requests.
+/// One S3 store. Only `GET` and `HEAD` requests may be sent to the source.
 pub struct ImportEndpoint {
     pub side: ImportSide,
     pub url: Url,

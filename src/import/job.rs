@@ -93,7 +93,7 @@ pub struct ImportSummary {
     pub only_here: u64,
     /// The number of findings.
     pub left: u64,
-    /// The last finding that an unavailable side caused.
+    /// The last reported error that was caused by the source or the destination being unavailable.
     #[serde(skip)]
     pub unavailable: Option<ImportError>,
 }
@@ -122,7 +122,8 @@ impl ImportProgress {
 /// The properties of the source bucket that decide which requests an object needs.
 #[derive(Default)]
 pub(crate) struct SourceTraits {
-    /// MinIO lists metadata, always sends the number of tags, and has no ACLs.
+    /// Whether the source is MinIO, which includes metadata in listings, always reports an object's number of tags, and
+    /// has no ACLs.
     pub(crate) is_minio: bool,
     pub(crate) is_versioned: bool,
     pub(crate) has_object_lock: bool,

@@ -21,7 +21,8 @@ fn wide_fingerprint(text: &str) -> u128 {
     sha256(text).0[..16].iter().fold(0, |sum, byte| (sum << 8) | u128::from(*byte))
 }
 
-/// Distinguishes the states of one key or setting. The texts that callers pass are part of the journal's format.
+/// A 64-bit hash for detecting changes of one key or setting. Fingerprints are stored, so changing the texts that
+/// callers pass changes the journal's format.
 pub(crate) fn fingerprint(text: &str) -> u64 {
     wide_fingerprint(text) as u64
 }
@@ -52,7 +53,7 @@ pub(crate) struct JournalVersionRecord {
     pub(crate) receipt: u64,
     pub(crate) content: u64,
     pub(crate) is_null: bool,
-    /// The properties in the source's listing when `baseline` was read.
+    /// The fingerprint of the properties that the source's listing showed when `baseline` was read.
     pub(crate) listed: Option<u64>,
     /// `None` for a delete marker, and for a version that was recognised only by its content.
     pub(crate) baseline: Option<PropertyBaseline>,
@@ -64,7 +65,7 @@ pub(crate) struct SettingRecord {
     /// Fingerprints of the value that was last sent, and of the value that the destination then returned.
     pub(crate) sent: Option<u64>,
     pub(crate) shown: Option<u64>,
-    /// The value that is being sent, or else `shown`.
+    /// The fingerprint of the value that is being sent. It equals `shown` if no write is in progress.
     pub(crate) sending: Option<u64>,
 }
 
@@ -155,7 +156,9 @@ impl ImportJournal {
             JournalLine::Version(key, record) => {
                 let records = self.versions.entry(key).or_insert_with(|| Vec::with_capacity(1));
                 if record.here.is_some() {
-                    // A key has one null version, and the other attempts with this receipt can no longer succeed.
+                    // The stored version makes two kinds of records obsolete: an earlier null version, because a key
+                    // has only one version with the S3 id `null`, and unfinished writes with the same receipt, because
+                    // the destination accepts a receipt only once.
                     let is_obsolete = |known: &JournalVersionRecord| match known.here {
                         Some(_) => known.is_null && record.is_null,
                         None => known.receipt == record.receipt,

@@ -41,8 +41,9 @@ pub(crate) fn check(bucket: &str, key: &str, source: &VersionListing) -> Result<
     )))
 }
 
-/// Keys are imported in ascending stages, because `a` and `a/b` cannot be live at once. Deleted keys come first, and
-/// among them those that are also folders, one depth at a time.
+/// Returns the stage in which a key is imported; lower stages run first. A directory tree cannot hold the files `a` and
+/// `a/b` at once, and copying the history of a deleted key makes it exist for a moment. Deleted keys therefore come
+/// before existing ones. Those that are also the folder of another key come first, one depth at a time.
 pub(crate) fn stage(key: &str, source: &VersionListing) -> usize {
     match versions_of(source, key) {
         [] => 0,

@@ -1,10 +1,10 @@
 //! Imports a bucket from another S3 store, with its history and settings. It is an S3 client of both sides, and knows
 //! nothing of logins or terminals. Start with [`import_bucket`].
 //!
-//! Three things make a repeated import exact. The `journal` records what was imported, so `plan` can tell a change at
-//! the source from a change at the destination. Every write names the version that it follows, so the server refuses
-//! duplicates and races. And `access` lets the bucket's policy allow requests only while no outdated version is
-//! current.
+//! Three mechanisms make it safe to repeat an import. The `journal` records what was imported, so `plan` can
+//! distinguish a change at the source from a change at the destination. Every write names the version that it expects
+//! to be the latest, so the server refuses duplicate and conflicting writes. Finally, `access` withholds the `Allow`
+//! statements of the bucket policy while a version that the source has replaced may be current at the destination.
 
 mod access;
 mod bucket;

@@ -24,7 +24,8 @@ pub(crate) struct ListedS3Version {
     pub(crate) size: u64,
     pub(crate) is_marker: bool,
     pub(crate) is_latest: bool,
-    /// Whether this is the null version at the destination, as every folder object is.
+    /// Whether this version has the id `null` at the destination. That is always so for a folder object, whose key ends
+    /// in a slash.
     pub(crate) is_null: bool,
     /// The fingerprint of its metadata, tags and lock, which only MinIO lists.
     pub(crate) listed: Option<u64>,
@@ -70,7 +71,7 @@ pub async fn list_buckets(endpoint: &ImportEndpoint) -> Result<Vec<String>> {
 pub(crate) struct BucketLister<'a> {
     pub(crate) endpoint: &'a ImportEndpoint,
     pub(crate) bucket: &'a str,
-    /// Stores without versioning often lack `ListObjectVersions`.
+    /// Whether to list with `ListObjectVersions`, which stores without versioning often lack.
     pub(crate) with_versions: bool,
     pub(crate) with_metadata: bool,
 }

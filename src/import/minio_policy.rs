@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use crate::statement::{accounts, items, names_action};
 use ringmaster_domain::iam::Action;
 
-/// MinIO accepts this key only in lower case, so adding it replaces no condition of the source.
+/// The condition key that limits a statement to anonymous clients. MinIO accepts it only in lower case, so inserting it
+/// in this form never overwrites a condition of the source's policy.
 const PRINCIPAL_TYPE: &str = "aws:PrincipalType";
 
 pub(crate) fn rewrite(statements: &mut Vec<Value>) {
@@ -19,8 +20,9 @@ pub(crate) fn is_anonymous_only(statement: &Value) -> bool {
     statement["Condition"]["StringEquals"][PRINCIPAL_TYPE] == "Anonymous"
 }
 
-/// MinIO authorises a request for a version with the plain action, and takes `GetObjectVersion` to include `GetObject`.
-/// This only ever reduces access. Returns whether the statement still has an action.
+/// Adjusts a statement's actions on object versions. MinIO authorises a request for a version with the unversioned
+/// action, such as `GetObject`, and treats `GetObjectVersion` as including `GetObject`. The adjustment never widens
+/// access. Returns whether the statement still has an action.
 fn align_version_actions(statement: &mut Value) -> bool {
     let is_deny = statement["Effect"] == "Deny";
     let all = || Action::ALL.iter().copied();
@@ -43,8 +45,9 @@ fn align_version_actions(statement: &mut Value) -> bool {
     !wanted.is_empty()
 }
 
-/// At MinIO, `*` means anonymous clients. Nobody may get an `Allow` without the `Deny` that narrows it, so both are
-/// limited together, and accounts that have an `Allow` of their own stay bound.
+/// Limits the statements for the principal `*` to anonymous clients, as MinIO interprets it, if one of them is a
+/// `Deny`. The `Allow` statements are limited too, or accounts would get them without the `Deny` that narrows them.
+/// Accounts that an `Allow` names explicitly get a copy of the `Deny`.
 fn limit_to_anonymous(statements: &mut Vec<Value>) {
     let is_for_all = |statement: &Value| accounts(&statement["Principal"]).any(|name| name == "*");
     if !statements.iter().any(|statement| statement["Effect"] == "Deny" && is_for_all(statement)) {

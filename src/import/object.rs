@@ -38,7 +38,7 @@ pub(crate) struct VersionProperties {
     /// `None` if there is no retention, or it has expired.
     pub(crate) retention: Option<ImportedRetention>,
     pub(crate) legal_hold: bool,
-    /// The ETag of an encrypted object need not be an MD5.
+    /// Whether the source stores the object encrypted, in which case its ETag need not be an MD5.
     pub(crate) is_encrypted: bool,
 }
 
@@ -111,7 +111,8 @@ pub(crate) fn unreadable(error: ImportError) -> ImportError {
     if matches!(error.status(), 404 | 405 | 412) && !error.is_fatal() { ImportError::source_changed() } else { error }
 }
 
-/// Checks that a response is of the listed version. A null version can be replaced at any time.
+/// Checks that a response describes the listed version. The version id does not prove that, because a version with the
+/// id `null` can be overwritten at any time.
 pub(crate) fn check_unchanged(version: &ListedS3Version, response: &Response) -> Result<()> {
     let date = httpdate::parse_http_date(header(response, "last-modified")).ok();
     let seconds = date.and_then(|date| date.duration_since(UNIX_EPOCH).ok()).map(|since| since.as_secs());
@@ -158,7 +159,8 @@ impl ImportJob<'_> {
         response: &Response,
     ) -> Result<VersionProperties> {
         check_unchanged(version, response)?;
-        // Amazon omits the count if the access key may not read tags, and a policy may depend on them.
+        // Only with MinIO does a missing tag count mean that there are no tags. Amazon also omits it if the access key
+        // may not read tags. Tags must not be lost silently, because a policy may depend on them.
         let is_untagged = self.traits.is_minio && matches!(header(response, "x-amz-tagging-count"), "" | "0");
         Ok(VersionProperties {
             metadata: metadata_of(response)?,

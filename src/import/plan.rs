@@ -1,4 +1,5 @@
-//! Plans the import of one key from its versions on both sides and the journal. It does no I/O.
+//! Plans the import of one key from its versions on both sides and from the journal, which records the versions that
+//! earlier runs have imported. It does no I/O.
 
 use std::collections::{HashMap, HashSet};
 
@@ -18,7 +19,7 @@ pub(crate) struct ImportedVersion<'a> {
 pub(crate) struct KeyImportPlan<'a> {
     pub(crate) imported: Vec<ImportedVersion<'a>>,
     pub(crate) pending: Vec<&'a ListedS3Version>,
-    /// A difference in older versions, which does not prevent catching up.
+    /// A difference between the older versions of the two sides. It is reported, but newer versions are still imported.
     pub(crate) gap: Option<ImportError>,
 }
 
@@ -35,8 +36,8 @@ pub(crate) fn new_record(source: &ListedS3Version) -> JournalVersionRecord {
     }
 }
 
-/// The records to add for versions that were stored but not recorded. Only an import can have given them the source's
-/// dates.
+/// Returns journal records for versions that an import has stored at the destination without recording it. They are
+/// matched by a fingerprint that includes the date, because only an import can give a version the source's date.
 pub(crate) fn recognise(
     source: &[ListedS3Version],
     dest: &[ListedS3Version],

@@ -53,7 +53,8 @@ fn check_mapped(unmapped: &BTreeSet<String>) -> Result<()> {
     )))
 }
 
-/// MinIO returns its sets in a different order each time.
+/// Sorts all arrays and object keys, so that policies can be compared. MinIO returns them in a different order each
+/// time.
 fn sort(value: &mut Value) {
     match value {
         Value::Array(list) => {
@@ -103,8 +104,8 @@ impl ImportPolicy {
         self
     }
 
-    /// Returns the actions of a later run by `account` that a `Deny` can refuse. Conditions that depend on the request
-    /// count as met.
+    /// Returns the actions that a later import by `account` needs and that a `Deny` of this policy may refuse.
+    /// Conditions that depend on the request are assumed to hold.
     pub(crate) fn blocked_actions(&self, account: &str, uses_tls: bool) -> Vec<&'static str> {
         let binds = |statement: &Value| {
             let is_negated = !statement["NotPrincipal"].is_null();

@@ -65,7 +65,7 @@ impl KeyReplay<'_> {
     }
 
     async fn apply(&self, plan: &KeyImportPlan<'_>, is_outdated: &mut bool) -> Result<()> {
-        // These failures concern one version, and do not stop the others.
+        // Holds the first failure that concerns only one version. The other versions are still processed.
         let mut outcome = Ok(());
         for version in &plan.imported {
             match self.refresh(version).await {
@@ -123,8 +123,8 @@ impl KeyReplay<'_> {
         Ok(())
     }
 
-    /// A folder object keeps its lock when it is written again, so an imported hold that the new state lacks is lifted
-    /// first.
+    /// Lifts the imported legal hold of a folder object (a key that ends in a slash) if the source's new version has
+    /// none. Overwriting a folder object would keep the hold.
     async fn release_folder_hold(&self, plan: &KeyImportPlan<'_>) -> Result<()> {
         let Self { job, key, .. } = *self;
         let (Some(old), Some(new)) = (plan.imported.last(), plan.pending.last()) else { return Ok(()) };
@@ -152,14 +152,16 @@ impl KeyReplay<'_> {
         if record == version.record { Ok(()) } else { self.job.journal.borrow_mut().put(self.key, record) }
     }
 
-    /// The inner error is a finding that does not prevent the copy.
+    /// Checks the source's versions for ACLs, which are not imported. The inner error is reported to the user, but does
+    /// not prevent the copy.
     async fn check_acls(&self) -> Result<Result<()>> {
         let Some(owner) = &self.job.traits.acl_owner else { return Ok(Ok(())) };
         let mut outcome = Ok(());
         for version in self.source.iter().filter(|version| !version.is_marker) {
             let Some(acl) = self.job.object_acl(ImportSide::Source, self.key, version).await? else { continue };
             if acl.owner != *owner {
-                // Amazon's policies do not cover the objects of other accounts.
+                // At Amazon, a bucket policy does not apply to objects that other accounts own. At the destination it
+                // would, and could expose them.
                 self.access.forbid("they would also cover objects that other accounts own at the source").await?;
             }
             if acl.owner != *owner || !acl.grants.is_empty() {
@@ -170,7 +172,8 @@ impl KeyReplay<'_> {
         Ok(outcome)
     }
 
-    /// Checks for the local changes that create no version, before a version is superseded or deleted.
+    /// Fails if the version's tags or ACL were changed at the destination. Such changes create no new version, so they
+    /// are checked for before a version is superseded or deleted.
     async fn check_untouched(&self, version: &ImportedVersion<'_>) -> Result<()> {
         let Self { job, key, .. } = *self;
         if version.dest.is_marker {

@@ -49,7 +49,7 @@ pub(crate) enum SettingSyncStatus {
     ChangedAtDest,
 }
 
-/// Policies and ACLs, which are not XML, are canonical already.
+/// Normalizes a setting's XML for comparison. Policies and ACLs are not XML at this point, and are already normalized.
 fn canonical(text: &str) -> String {
     roxmltree::Document::parse(text)
         .map_or_else(|_| text.to_owned(), |document| xml::canonical(document.root_element()))
@@ -79,7 +79,8 @@ fn check_elements(setting: ImportSetting, text: &str) -> Result<()> {
 }
 
 impl ImportJob<'_> {
-    /// A setting in the form in which it is written, with the source's principals translated.
+    /// Reads a setting from one side, in the form that `write` accepts. Principals of the source are replaced with the
+    /// accounts that `--map-principal` gives for them.
     pub(crate) async fn setting(&self, side: ImportSide, setting: ImportSetting) -> Result<Option<String>> {
         if side == ImportSide::Destination && !self.exists.get() {
             return Ok(None);

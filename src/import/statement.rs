@@ -14,7 +14,8 @@ pub(crate) fn items(value: &Value) -> &[Value] {
     }
 }
 
-/// The names in a translated `Principal` or `NotPrincipal`.
+/// The account names in a `Principal` or `NotPrincipal` element. Only a plain value or the `AWS` member is read,
+/// because `ImportPolicy::translate` has moved all names there.
 pub(crate) fn accounts(principal: &Value) -> impl Iterator<Item = &str> {
     items(principal.get("AWS").unwrap_or(principal)).iter().filter_map(Value::as_str)
 }

@@ -70,7 +70,7 @@ impl VersionTransfer<'_> {
             let request = job.request(Method::DELETE, key).header(ORIGIN, self.origin(""));
             job.destination.call(&request).await.map(|(response, _)| response)
         } else if version.size > MAX_PUT_BYTES || (version.size > 0 && self.source_parts() > 1) {
-            // Boxed, so that small objects do not carry its state.
+            // Box the large multipart future, so that it does not enlarge the future of every small transfer.
             Box::pin(self.multipart(&mut record)).await
         } else {
             self.single(&mut record).await
@@ -84,8 +84,9 @@ impl VersionTransfer<'_> {
             Err(error) if error.status() == 412 || (error.code() == "NoSuchKey" && key.ends_with('/')) => {
                 let latest = job.lister(ImportSide::Destination).latest(key).await?;
                 if latest.as_ref().map(ListedS3Version::identity) == self.follows.map(ListedS3Version::identity) {
-                    // Only the receipt can have caused the refusal. It stands in for the identity of the erased
-                    // version.
+                    // The latest version is the expected one, so the write was refused because its receipt (an
+                    // idempotency token) was already used. An earlier attempt has stored the version, and it was erased
+                    // since. Its identity is unknown, so record the receipt instead.
                     job.journal.borrow_mut().put(key, JournalVersionRecord { here: Some(self.receipt), ..record })?;
                     return Err(ImportError::Conflict("it was deleted here".to_owned()));
                 }
@@ -167,7 +168,9 @@ impl VersionTransfer<'_> {
         match self.md5() {
             _ if self.key.ends_with('/') => put.header(ORIGIN, self.origin("")),
             Some(md5) if is_md5 => put.header("content-md5", STANDARD.encode(md5)).header(ORIGIN, self.origin("")),
-            // Without an encryption header, clients would take this ETag for an MD5 and reject their downloads.
+            // The ETag of this encrypted object looks like an MD5, but is not one. Append `-1`, as in a multipart ETag:
+            // the destination sends no encryption header, so clients would otherwise check their downloads against it
+            // and reject them.
             Some(_) => put.header(ORIGIN, self.origin(&format!("{}-1", self.version.etag))),
             None => put.header(ORIGIN, self.origin(&self.version.etag)),
         }
@@ -184,7 +187,8 @@ impl VersionTransfer<'_> {
         }
         let (sender, mut receiver) = tokio::sync::mpsc::channel::<std::io::Result<bytes::Bytes>>(1);
         let body = Body::wrap_stream(stream::poll_fn(move |context| receiver.poll_recv(context)));
-        // This ends only with an error, which names the side that failed or stalled.
+        // `pump` forwards the body and never succeeds, so only the destination's response completes the transfer. Its
+        // error names the side that failed or stalled.
         let pump = async {
             while let Some(chunk) = source.chunk(&mut response).await? {
                 progress.bytes.update(|bytes| bytes + chunk.len() as u64);

@@ -1,7 +1,7 @@
 //! Converts rows. The result depends only on the old rows, not on the order in which they are added or removed.
 //!
-//! Idempotency records are dropped, because later releases compute other fingerprints. So are the cursors of background
-//! jobs, which start again from the front.
+//! Idempotency records are dropped, because later releases compute the fingerprints of requests differently. The
+//! cursors of background jobs are dropped too, so those jobs restart from the beginning.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +51,7 @@ const PAGE: usize = 1024;
 /// When the store fails.
 pub fn has_old_rows(store: &dyn ReadStore) -> Result<bool, Fault> {
     let Some(policy) = store.get(Table::Policy, keys::ONLY)? else { return Ok(false) };
-    // The old decoder skips the fields that it does not know.
+    // The old decoder skips unknown fields, so re-encoding gives the same bytes only if the policy has no newer field.
     if !Policy::from_bytes(&policy).is_ok_and(|known| known.to_bytes() == policy) {
         return Ok(false);
     }
@@ -81,7 +81,7 @@ pub(crate) fn convert_changes(
     new: &mut dyn Store,
     changes: Vec<(Table, Vec<u8>, Option<Vec<u8>>)>,
 ) -> Result<(), Fault> {
-    // A repair is converted together with its file.
+    // A row of `Repairs` is converted as part of its file's entry, so a change to it counts as a change to that entry.
     let affected: BTreeSet<(Table, Vec<u8>)> = changes
         .iter()
         .map(|(table, key, _)| match table {
@@ -122,7 +122,7 @@ pub(crate) fn each(
     }
 }
 
-/// Connections between machines use TLS since the next release.
+/// Changes an `http` URL to `https`, because all releases after 279eb89 use TLS between machines.
 pub(crate) fn with_tls(url: &str) -> String {
     url.strip_prefix("http://").map_or_else(|| url.to_owned(), |address| format!("https://{address}"))
 }
@@ -148,7 +148,7 @@ impl Converter<'_> {
     fn row(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         match table {
             Table::Entries => self.entry(old::Entry::from_bytes(value)?),
-            // The first three follow from the entries.
+            // Names, placements and repairs are rebuilt from the entries. Operations (idempotency records) are dropped.
             Table::Names | Table::Placements | Table::Repairs | Table::Operations => Ok(()),
             Table::Locks => self.lock(key, old::Lock::from_bytes(value)?),
             Table::Expiries => self.expiry(key),
@@ -167,7 +167,7 @@ impl Converter<'_> {
                 ring.0.sort_unstable();
                 self.set(table, key, &ring.to_bytes())
             }
-            // A sweep now goes by content id, so it starts again.
+            // A sweep (a background scan) now proceeds by content id instead of file id, so its position is reset.
             Table::Sweeps => {
                 self.set(table, key, &old::Sweep { through: None, ..old::Sweep::from_bytes(value)? }.to_bytes())
             }
@@ -200,13 +200,14 @@ impl Converter<'_> {
             return Ok(());
         }
         if key == meta::CLUSTER_TIME {
-            // No repair is newer than the clock.
+            // Use the cluster time as the time at which a repair was last queued, because no repair can be newer.
             self.set(Table::Meta, b"newest_repair", value)?;
         }
         self.set(Table::Meta, key, value)
     }
 
-    /// The old key is time, kind, subject. The new one is class, time, subject.
+    /// Converts a row of `Expiries`. The old key consists of the expiry time, the kind of the expiring item and its id.
+    /// The new key starts with the kind, which is renumbered as `class`, followed by the time and the id.
     fn expiry(&mut self, key: &[u8]) -> Result<(), Fault> {
         let class = match keys::read_expiry(key)?.1 {
             keys::Ending::Lock(_) => 1,
@@ -221,7 +222,8 @@ impl Converter<'_> {
     fn lock(&mut self, key: &[u8], lock: old::Lock) -> Result<(), Fault> {
         let old::Lock { owner, mac_hash, fence, ttl_ms, expires_at, wall_expires_at } = lock;
         let tree = tables::known_entry(self.old, FileId(keys::read_u64(key, Table::Locks)?))?.owner;
-        // The holder's token still matches the hash. The seed only serves to show a token again.
+        // The old lock has no seed, and 0 suffices. The seed is needed only to show a lock's token again, and the
+        // holder's token still matches `mac_hash`.
         let (seed, depth, note) = (LockSeed(0), None, String::new());
         let lock = new::Lock {
             owner,
@@ -292,7 +294,7 @@ impl Converter<'_> {
         if parent == NO_PARENT { Ok(()) } else { self.link(&entry) }
     }
 
-    /// A file's blob becomes a content of one extent, however large it is.
+    /// Converts a file's blob to a row of `Contents` with a single extent, however large the blob is.
     fn content(&mut self, file: FileId, content: &old::Content) -> Result<(), Fault> {
         let id = ContentId::of(content.blob_id);
         let key = id.0.to_be_bytes();
@@ -326,8 +328,9 @@ impl Converter<'_> {
         self.set(Table::Contents, &key, &content.to_bytes())
     }
 
-    /// Adds or removes an entry's name and counts it. A directory's name is in `Names` while a file is below it, and in
-    /// `Bare` otherwise. An ancestor that is not converted yet looks at its counters when it is.
+    /// Adds or removes an entry's name, and updates the child counts of its ancestors. A directory's name is in `Names`
+    /// while a file is below it, and in `Bare` otherwise. If an ancestor is not converted yet, its table is chosen from
+    /// these counts when it is converted.
     fn link(&mut self, entry: &new::Entry) -> Result<(), Fault> {
         let add = self.add;
         let children: Option<Children> = self.read(Table::Children, &keys::entry(entry.file_id))?;
@@ -345,7 +348,7 @@ impl Converter<'_> {
             }
             let key = keys::entry(directory);
             let children = self.count(Table::Children, &key, |row: &mut Children| step(&mut row.filled, 1, add))?;
-            // Only the first file to come and the last one to go change anything further up.
+            // Higher directories change only when the first file below this one is added, or the last one is removed.
             if children.filled != u64::from(add) {
                 break;
             }

@@ -1,7 +1,7 @@
 //! A log entry of release 279eb89 after the upgrade: the row changes that it causes, in the current format.
 //!
-//! Its first byte is 0. Every other entry starts with its schema, which is at least 1. Only the upgrade writes such
-//! entries: a leader frames every proposal with a schema.
+//! Its first byte is 0. Every other entry starts with its schema version, which is at least 1. Only the upgrade writes
+//! converted entries, because a leader prefixes every proposal with a schema version.
 
 use ringmaster_domain::{Fault, Store, Table};
 use ringmaster_types::record::Record;

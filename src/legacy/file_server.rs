@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use ringmaster_platform::local;
 use toml_edit::{Array, DocumentMut, Item, value};
 
-/// The most join tokens beside one secret for configurations of one name.
+/// Maximum number of file names that `unused_token_name` tries.
 const MAX_TOKENS: u32 = 1000;
 
 /// A configuration file of either role and any release.
@@ -57,7 +57,7 @@ impl Configuration {
         cluster.insert("directory", value(members.iter().map(String::as_str).collect::<Array>()));
         cluster.insert("join_token_file", value(token_name.to_string_lossy().as_ref()));
 
-        // A link stays a link, and its target changes.
+        // If the configuration is a symbolic link, replace its target and keep the link.
         let path = fs::canonicalize(&self.path)?;
         let kept = path.with_added_extension("before-upgrade");
         ensure!(
@@ -73,8 +73,8 @@ impl Configuration {
     }
 }
 
-/// A name beside the secret that no file has. A token admits one server, and configurations of the same name in
-/// different folders may share the secret.
+/// Returns an unused file name for the join token, in the secret's folder. Each server needs its own token, and the
+/// configuration's name alone is not unique: configurations of the same name in different folders may share the secret.
 fn unused_token_name(folder: &Path, secret: &Path, stem: &str) -> anyhow::Result<PathBuf> {
     let suffixes = std::iter::once(String::new()).chain((2..=MAX_TOKENS).map(|number| format!("-{number}")));
     let mut names = suffixes.map(|suffix| secret.with_file_name(format!("{stem}{suffix}.join-token")));

@@ -280,7 +280,8 @@ impl ConnectionLimiter {
         table.change(id, |open| (open.busy, open.sequence) = (busy, sequence));
     }
 
-    /// Affects only unauthenticated connections: a user who pauses does not move up in the eviction queue.
+    /// Records whether the server is waiting for the client. This affects only unauthenticated connections: a user who
+    /// pauses does not move up in the eviction queue.
     fn waiting(&self, id: u64, waiting: bool) {
         if self.kind(id) == ClientKind::Unauthenticated {
             self.set_busy(id, !waiting);

@@ -4,7 +4,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use ringmaster_platform::host;
 
-/// A seed must behave the same on every machine.
+/// The limit in a simulated process. It is fixed, so that a simulation with a given seed behaves the same on every
+/// machine.
 const SIMULATED_LIMIT: u64 = 65_536;
 
 /// Raises the soft limit to the hard limit, and logs and returns it. Call this once at startup, before opening anything

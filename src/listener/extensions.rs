@@ -5,8 +5,8 @@ use http::Request;
 use super::admission::{AddressBlock, ConnectionLease};
 
 impl ConnectionLease {
-    /// Puts the lease and the origin into the request's extensions. A proxy's connection is attributed to the client of
-    /// this request.
+    /// Puts this lease (the handle to the connection's slot) and the client's address into the request's extensions. A
+    /// connection from a trusted proxy then counts towards the connection limits of this request's client.
     pub(super) fn annotate<B>(&self, request: &mut Request<B>, was_idle: bool) {
         let origin = self.proxies().origin(self.from().ip(), request.headers());
         if self.is_from_proxy() {

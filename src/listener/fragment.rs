@@ -1,4 +1,4 @@
-//! Refuses a changing request whose target has a fragment, which RFC 9112 (section 3.2) does not allow.
+//! Refuses a request other than GET or HEAD whose target has a fragment, which RFC 9112 (section 3.2) does not allow.
 //!
 //! Hyper silently drops a fragment, so `DELETE /dav/notes/#old` would delete `/dav/notes/`, and no handler could tell.
 //! The `#` is therefore replaced with a byte that hyper rejects, and the client gets the response of

@@ -195,7 +195,7 @@ async fn serve_connection(
 ) {
     match tls {
         None => serve_http1(stream, None, lease, service, stop).await,
-        // A simulated process has no TCP socket.
+        // This case does not occur, because a simulated process accepts no TCP connections.
         Some(ListenerTls(ListenerTlsKind::Simulated { .. })) => {}
         Some(ListenerTls(ListenerTlsKind::Real(handshake))) => {
             let Some(stream) = tls::reject_plain_http(stream, lease).await else { return };

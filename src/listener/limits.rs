@@ -86,9 +86,10 @@ impl ListenerLimits {
         }
     }
 
-    /// A directory node's databases get half of its file descriptors. Users get a quarter of the rest, because each may
-    /// need two more connections to file servers. Members get two quarters, because every file server connects. A file
-    /// server opens up to two files per connection.
+    /// Derives the limits from the number of file descriptors that the process may open. A directory node's databases
+    /// get half of them. The users' port gets a quarter of the rest, because each user connection may need two more
+    /// connections to file servers. The peer port gets half of the rest, because every file server connects to it. A
+    /// file server's port gets a quarter of all descriptors, because it opens up to two files per connection.
     pub(crate) fn for_descriptors(purpose: ListenerPurpose, allowed: u64) -> Self {
         let (part, max) = match purpose {
             ListenerPurpose::Users => (allowed / 8, 16_384),

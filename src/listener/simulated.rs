@@ -21,7 +21,7 @@ pub(super) async fn serve(
         match simulated::accept(&mut request, &credentials, allows_strangers) {
             Ok(None) => {}
             Ok(Some(peer)) => {
-                // Only users are ever refused a slot.
+                // This cannot fail, because only users are refused a connection slot, never cluster members.
                 _ = lease.authenticate(ClientKind::Member);
                 request.extensions_mut().insert(peer);
             }

@@ -1,4 +1,5 @@
-//! A server's listening socket: TCP, or a port of the simulated network.
+//! A server's listening socket: TCP, or a port of the simulated network. Several servers can share one port through a
+//! switch, which accepts each connection and passes it to the server that the client asks for.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,7 +23,8 @@ pub(super) enum SocketKind {
     Simulated { port: u16, requests: mpsc::UnboundedReceiver<SimulatedRequest> },
 }
 
-/// The stream is not registered with a runtime, because its server may run on another one.
+/// A connection that a switch passes to a server, with the client's address. The stream is not registered with a Tokio
+/// runtime, because the server may use a different runtime than the switch.
 type RoutedConnection = (std::net::TcpStream, SocketAddr);
 
 #[derive(Debug)]

@@ -24,7 +24,8 @@ const MAX_HELLO_BYTES: usize = 4096;
 const FIRST_POLL: Duration = Duration::from_millis(2);
 const MAX_POLL: Duration = Duration::from_millis(500);
 
-/// Finds the server for a route name, or for a caller that has sent none. Without a server the connection is closed.
+/// Finds the server for a route name (the ALPN protocol by which a ClientHello names its server), or for a caller that
+/// has sent none. If it finds no server, the connection is closed.
 pub type RouteResolver = Arc<dyn Fn(Option<&[u8]>) -> Option<ConnectionSender> + Send + Sync>;
 
 /// Routes connections until `stop`. `limiter` bounds those whose ClientHello has not arrived yet.
@@ -68,7 +69,8 @@ async fn route(stream: TcpStream, from: SocketAddr, routes: &RouteResolver) -> i
     Ok(())
 }
 
-/// `None` also for anything other than a valid ClientHello, so that a server sends the usual refusal.
+/// Returns the route name in the ClientHello without consuming any bytes. Invalid input yields `None`, like a missing
+/// name, so that the connection still reaches a server, which sends its usual refusal.
 async fn peek_route_name(stream: &TcpStream) -> io::Result<Option<Vec<u8>>> {
     let (mut buffer, mut poll) = (vec![0; MAX_HELLO_BYTES], FIRST_POLL);
     loop {

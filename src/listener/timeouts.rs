@@ -12,7 +12,8 @@ use super::admission::ConnectionLease;
 use super::fragment::RequestLine;
 use super::rejection::HeaderRejection;
 
-/// Just below a power of two, because hyper doubles its buffer whenever a read fills it.
+/// The most bytes that one read takes from an unauthenticated client. It is just below a power of two, because hyper
+/// doubles its buffer whenever a read fills it.
 const MAX_UNAUTHENTICATED_READ: usize = 64 * 1024 - 1;
 
 /// Fails a read that waits too long for request headers, and a write that makes no progress for too long. TCP has no

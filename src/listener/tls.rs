@@ -80,8 +80,8 @@ pub(super) fn is_http2<T>(stream: &TlsStream<T>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(b"h2")
 }
 
-/// Performs the TLS handshake within the header timeout. The caller runs it under the connection's lease, so a slow
-/// handshake can be evicted.
+/// Performs the TLS handshake within the header timeout. The connection already holds a slot of the connection limiter,
+/// so it can be evicted if the handshake is slow.
 pub(super) async fn accept<T>(
     stream: T,
     lease: &ConnectionLease,

@@ -8,7 +8,8 @@ use ringmaster_protocol::fs::{InodeInfo, InodeKindName, PosixInfo, PosixUpdate};
 use rustix::process::{getegid, geteuid};
 use tokio::time::Instant;
 
-/// The documented staleness bound of one second, less a margin for the kernel's coarse clock.
+/// How long attributes are cached: the documented staleness bound of one second, less a margin for the kernel's coarse
+/// clock.
 pub(crate) const TTL: Duration = Duration::from_millis(950);
 pub(crate) const SET_GID: u32 = 0o2000;
 const SET_UID: u32 = 0o4000;
@@ -28,10 +29,10 @@ pub(crate) struct InodeAttributes {
     pub writable: bool,
     pub has_properties: bool,
     pub linked: bool,
-    /// For a directory, 1 means that its subdirectories are not counted, as on ext4.
+    /// The link count. For a directory, 1 means that its subdirectories are not counted, as on ext4.
     pub links: u32,
-    /// The start of the query or the end of the change that returned these attributes, so that a slow query never
-    /// overwrites the result of a change.
+    /// The time that orders responses: when the request was sent if it was a query, or when it completed if it was a
+    /// change. A slow query thus never overwrites the result of a change.
     pub as_of: Instant,
 }
 
@@ -113,7 +114,7 @@ fn to_time(nanos: i64) -> SystemTime {
     if nanos < 0 { UNIX_EPOCH - distance } else { UNIX_EPOCH + distance }
 }
 
-/// Clamps to the years that can be stored.
+/// Converts to nanoseconds since the Unix epoch, clamped to the range of an `i64`.
 pub(crate) fn to_nanos(time: SystemTime) -> i64 {
     let nanos = |distance: Duration| i64::try_from(distance.as_nanos()).unwrap_or(i64::MAX);
     time.duration_since(UNIX_EPOCH).map_or_else(|before| -nanos(before.duration()), nanos)

@@ -18,9 +18,10 @@ use crate::cache::{BlockKey, CacheContentKey, MountCache};
 use crate::ranges::{indexes, overlap};
 use crate::remote::{RetryingClient, stale_if_missing};
 
-/// Each block costs a request. Larger ones gain little, and waste more on short reads.
+/// The unit of downloading and caching. Each block costs a request. Larger blocks gain little, and waste more on short
+/// reads.
 const BLOCK_BYTES: u64 = 4 << 20;
-/// 64 MiB in total.
+/// Number of recently fetched blocks that are kept in memory, 64 MiB in total.
 const BLOCKS_IN_MEMORY: usize = 16;
 /// Maximum blocks to prefetch for one reader. All readers together may have twice as many in flight.
 const READ_AHEAD: usize = 3;
@@ -175,9 +176,10 @@ impl BlockReader {
         if let Some((_, fetch)) = recent.iter().find(|(other, _)| *other == key) {
             return fetch.clone();
         }
-        // Do not cache streamed blocks on disk: most large files are read once, and storing them would slow the read
-        // and evict everything else. A reader that holds half of the blocks in memory also keeps its read-ahead there
-        // until it is needed.
+        // A file counts as being streamed if nearby blocks of it take at least half of the places in memory. A streamed
+        // block is cached on disk only if it was downloaded before: most large files are read once, and storing them
+        // would slow the read and evict everything else. With that share of the memory, prefetched blocks also stay
+        // there until they are needed.
         let is_near = |other: &BlockKey| other.0 == key.0 && other.1.abs_diff(key.1) <= BLOCKS_IN_MEMORY as u64;
         let is_stream = recent.iter().filter(|(other, _)| is_near(other)).count() >= BLOCKS_IN_MEMORY / 2;
         let is_worth_storing = !is_stream || self.was_downloaded(key);

@@ -16,13 +16,15 @@ const MAX_BLOCKS: usize = 100_000;
 /// The allocation unit of common file systems.
 const PAGE: u64 = 4096;
 
-/// Identifies immutable data: a version of a file, or a state of a draft.
+/// Identifies immutable data: a version of a file, or a state of a draft, which is a private copy of a file in the
+/// cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CacheContentKey {
     pub id: u64,
     pub is_draft: bool,
     pub version: u64,
-    /// Counts gaps in the change feed. After a restore or a recovery, a version number may stand for other bytes.
+    /// Increases whenever the mount loses its position in the cluster's change feed. The cause may be a restore or a
+    /// recovery, after which the same version number can refer to different bytes.
     pub epoch: u64,
 }
 
@@ -76,7 +78,8 @@ impl MountCache {
         NamedTempFile::with_prefix_in("dirty-", &self.folder)
     }
 
-    /// Moves a spool to the `unsaved` folder, which no mount cleans up, and writes its description beside it.
+    /// Moves a spool, the temporary file with a file's uncommitted bytes, to the `unsaved` folder, which no mount
+    /// cleans up. Writes `description` beside it.
     pub(crate) fn save_for_recovery(&self, spool: NamedTempFile, name: &str, description: &str) -> io::Result<PathBuf> {
         self.evict_to(0);
         local::make_folders(&self.unsaved, 0o700)?;

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Result;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Longer than a failover.
+/// After this long without a successful upload, a request counts as stalled. It is longer than a failover.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -118,7 +118,8 @@ impl FuseCallRunner {
     }
 }
 
-/// The kernel shows any fatal signal without a core dump as a pending `SIGKILL`.
+/// Whether the process has a pending signal that asks it to end. Other fatal signals without a core dump are covered
+/// too, because the kernel shows them as a pending `SIGKILL`.
 fn has_termination_signal(pid: u32) -> bool {
     let signals = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::ABORT, Signal::KILL, Signal::TERM];
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
@@ -129,8 +130,9 @@ fn has_termination_signal(pid: u32) -> bool {
         .any(|pending| signals.iter().any(|signal| pending & (1 << (signal.as_raw() - 1)) != 0))
 }
 
-/// An exiting process has released its memory. `/proc/PID/stat` says so directly, but blocks while the process is in
-/// `exec`. Kernel threads, the children of process 2, never have memory.
+/// Whether the process is exiting, which shows in its status having no `VmSize`. Kernel threads, the children of
+/// process 2, never have one and are excluded. `/proc/PID/stat` has a flag for exiting, but reading it blocks while the
+/// process is in `exec`.
 fn is_exiting(pid: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
     status.is_ok_and(|status| !status.contains("\nVmSize:") && !status.contains("\nPPid:\t2\n"))

@@ -1,4 +1,6 @@
-//! The uncommitted changes of one file, and the edits that commit them.
+//! The uncommitted changes of one file, and the edits that commit them. Each edit is sent in one patch request. While a
+//! large file is still being written, an early upload sends its data to a draft, which is a private copy of the file in
+//! the cluster.
 
 use std::io;
 use std::ops::Range;
@@ -76,7 +78,8 @@ impl DirtyData {
         self.truncate.unwrap_or(base).max(self.extend) + self.appended
     }
 
-    /// Whether the change can join this commit. Appended bytes have no offsets yet, so they mix with no later change.
+    /// Whether the change can join this commit. Appended bytes get their offsets only at the commit, so only further
+    /// appends may follow them.
     pub(crate) fn can_add(&self, change: FileDataChange<'_>) -> bool {
         let ranges = self.written.count() + self.holes.count();
         let fits = |data: &[u8]| self.charged == 0 || self.cache.dirty_bytes() + data.len() as u64 <= self.cache.limit;
@@ -125,7 +128,8 @@ impl DirtyData {
     /// patch.
     pub(crate) fn upload_early(&mut self, uploader: &PatchUploader, file_id: u64, offset: u64) {
         let Some(run) = self.written.overlapping(&(offset..offset + 1)).next() else { return };
-        // The commit applies a truncation to a nonzero size to the draft, where it would cut off uploaded data.
+        // Do not upload early after a truncation to a nonzero size. The commit would apply that truncation to the
+        // draft, and cut off data that was already uploaded.
         if run.end - run.start <= PATCH_BYTES || self.truncate.is_some_and(|size| size > 0) {
             return;
         }
@@ -152,7 +156,8 @@ impl DirtyData {
         if self.written.contains(&retained) { 0..0 } else { retained }
     }
 
-    /// Applies the changes to the `needed` bytes of a range within the file.
+    /// Returns the bytes of `range` with the uncommitted changes applied. `base` is the size of the committed version,
+    /// and `committed` holds its bytes for the range that `needed` returned.
     pub(crate) fn overlay(&self, base: u64, range: &Range<u64>, committed: &[u8]) -> io::Result<Bytes> {
         let mut buffer = vec![0; indexes(range, range.start).end];
         buffer[..committed.len()].copy_from_slice(committed);

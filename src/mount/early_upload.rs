@@ -1,7 +1,8 @@
-//! Uploads long runs of written bytes to a draft while the file is still being written, so that its commit has little
-//! left to send.
+//! Uploads long runs of written bytes while the file is still being written, so that its commit has little left to
+//! send. They go to a draft, a private copy of the file in the cluster, in write requests called patches.
 //!
-//! The spool keeps every byte until the commit, which sends them again if this upload fails or its draft is lost.
+//! The local spool file keeps every byte until the commit, which sends them again if this upload fails or its draft is
+//! lost.
 
 use std::fs::File;
 use std::ops::Range;
@@ -21,7 +22,8 @@ use crate::Result;
 use crate::ranges::ByteRangeSet;
 use crate::uploader::{DraftGuard, PATCH_BYTES, PatchUploader};
 
-/// Leaves the memory of one patch to the commits of other files.
+/// Concurrent patches per early upload. The uploader has memory for four, so one is left for the commits of other
+/// files.
 const PARALLEL_PATCHES: usize = 3;
 
 /// A background upload to a draft. Dropping it stops the upload and discards the draft.
@@ -59,7 +61,8 @@ impl EarlyUpload {
         Self { is_rewrite, sent: ByteRangeSet::default(), end: 0, _stop: guard, queue, task }
     }
 
-    /// Queues the full patches that a run of written bytes has beyond [`Self::end`].
+    /// Queues the part of a run of written bytes that lies beyond [`Self::end`], in ranges of exactly `PATCH_BYTES`. A
+    /// shorter remainder is not queued.
     pub(crate) fn offer(&mut self, run: &Range<u64>) {
         let mut start = run.start.max(self.end);
         while run.end.saturating_sub(start) >= PATCH_BYTES {

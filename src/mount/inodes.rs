@@ -16,7 +16,8 @@ use crate::Result;
 use crate::attributes::{InodeAttributes, TTL};
 
 pub(crate) const ROOT: u64 = 1;
-/// About 10 MiB. More attributes than this cannot be fetched before they expire.
+/// Capacity of the attribute cache, about 10 MiB. A larger cache would not help, because the first entries expire
+/// before this many can be fetched.
 const CACHED_ATTRIBUTES: usize = 50_000;
 
 /// A name in a directory. Only its hash is kept, because the kernel may know millions of inodes.
@@ -55,7 +56,7 @@ struct CachedAttributes {
 }
 
 pub(crate) struct InodeTable {
-    /// A hash table would need three times its size while it grows.
+    /// The inodes by number. This is a B-tree, because a hash table needs three times its size while it grows.
     nodes: BTreeMap<u64, KernelInode>,
     /// Inode numbers by file id, where they differ.
     aliases: HashMap<u64, u64>,
@@ -152,7 +153,8 @@ impl InodeTable {
         self.removed.get(&ino).copied()
     }
 
-    /// The kernel keeps an inode through a rename, even where a versioned bucket gives the entry another id.
+    /// Moves the inode of the file id `source` to its new name and file id. The kernel keeps an inode through a rename,
+    /// even in a versioned bucket, where a rename changes the file id.
     pub(crate) fn rename(&mut self, source: u64, dentry: DentryKey, moved: &InodeAttributes) {
         let Some(ino) = self.detach(source) else { return };
         self.detach(moved.file_id);

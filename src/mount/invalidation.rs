@@ -1,8 +1,9 @@
 //! Invalidates the kernel's caches. Errors are ignored: they mean that the kernel has already dropped the item.
 //!
-//! The kernel discards attributes that are in flight during an invalidation, and the `read` that asked for them stops
-//! at the old size. An open file therefore gets no redundant invalidation: its attributes are never cached, and its
-//! pages are dropped once per version, at the latest before `open` or a lock returns.
+//! If an inode is invalidated while the kernel is requesting its attributes, the kernel discards the reply, and a
+//! `read` that was waiting for it stops at the old file size. An open file is therefore invalidated only when
+//! necessary: its attributes are never cached, and its pages are dropped once per version, at the latest before `open`
+//! or a lock request returns.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -76,7 +77,7 @@ impl KernelCacheInvalidator {
         }
     }
 
-    /// Never waits for another request, unlike [`Self::invalidate`].
+    /// Invalidates an inode's attributes. Unlike [`Self::invalidate`], this never waits for another request.
     pub(crate) fn invalidate_attributes(&self, ino: u64) {
         if let Some(notifier) = self.notifier.get() {
             notifier.inval_inode(INodeNo(ino), -1, 0).ok();

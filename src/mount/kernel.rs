@@ -318,7 +318,8 @@ impl Filesystem for FuseAdapter {
     }
 
     fn getxattr(&self, request: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        // The kernel asks for `security.capability` before every write, so the refusal must not cost a task.
+        // The kernel asks for `security.capability` before every write, so unsupported names are refused here, without
+        // spawning a task.
         match property_name(name) {
             Ok(name) => self.serve(request, (reply, size), |volume, _| async move { volume.xattr(ino.0, &name).await }),
             Err(errno) => reply.error(errno),

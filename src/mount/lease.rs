@@ -1,4 +1,5 @@
-//! The lease under which a mount holds its locks. The first lock opens it.
+//! The lease under which a mount holds its locks. The cluster releases the locks if the lease is not renewed. It is
+//! opened when the first lock is taken.
 
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
@@ -10,7 +11,8 @@ use tokio::sync::Mutex;
 use crate::Result;
 use crate::remote::RetryingClient;
 
-/// Leaves most of the lease's lifetime for an outage.
+/// The lease is renewed after a sixth of its lifetime, so that it survives an outage that lasts for most of the
+/// lifetime.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(LEASE_SECS / 6);
 
 #[derive(Default)]

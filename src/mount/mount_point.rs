@@ -40,7 +40,8 @@ pub(crate) fn prepare(path: &Path) -> Result<PathBuf> {
 
 #[derive(PartialEq, Eq)]
 pub(crate) struct MountTableEntry {
-    /// Not reused while the file system is alive, even after a lazy unmount.
+    /// The device number, which identifies the mount. It is not reused while the file system is alive, even after a
+    /// lazy unmount.
     device: String,
     kind: String,
 }

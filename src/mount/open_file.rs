@@ -59,12 +59,16 @@ pub(crate) struct OpenInodeState {
     pub ino: u64,
     /// The newest committed version that this file has seen.
     pub base: InodeAttributes,
-    /// Differs from the version of `base` while the kernel may have outdated pages.
+    /// The file version that the kernel's cached pages belong to. It differs from the version of `base` while those
+    /// pages may be outdated.
     pub paged_version: u64,
-    /// The result of this mount's last commit. Unlike `base`, it does not follow other writers past a rollback.
+    /// The result of this mount's last commit. The next commit names this version, so that the cluster can refuse it if
+    /// a rollback has lost that version. `base` does not suffice, because it may have advanced to a version that
+    /// another client wrote after the rollback.
     pub last_commit: Option<InodeAttributes>,
     pub dirty: Option<DirtyData>,
-    /// The draft that holds the bytes of an unlinked file.
+    /// If the file was unlinked while open, the id of the draft that holds its bytes. A draft is a private copy of a
+    /// file in the cluster.
     pub draft: Option<u64>,
     /// Locks, keyed by the kernel's lock owner and by whether they are `flock` locks.
     pub holders: HashMap<(u64, bool), OwnerLocks>,
@@ -95,7 +99,8 @@ impl OpenInodeState {
         CacheContentKey { id, is_draft: self.draft.is_some(), version: self.base.version, epoch }
     }
 
-    /// The lease that commits depend on. No other client can reach an unlinked file.
+    /// The lease under which this file's locks are held. A commit fails if that lease has ended. Returns `None` for an
+    /// unlinked file, because no other client can reach it.
     pub(crate) fn lease(&self) -> Option<u64> {
         self.holders.values().map(|held| held.lease).min().filter(|_| self.draft.is_none())
     }
@@ -107,7 +112,8 @@ pub(crate) struct OpenDescriptor {
     pub opener: u32,
     /// Whether reads and writes bypass the page cache. `fcntl` can add `O_APPEND` later, but does not change this.
     pub is_direct: bool,
-    /// See `Patch::writer`. `None` if it is open only for reading.
+    /// A random id that identifies this descriptor's writes to the cluster: see `PatchParams::writer`. `None` if the
+    /// descriptor is open only for reading.
     pub writer: Option<u64>,
     /// The inode's `failures` count when this descriptor was opened.
     pub failures: u64,

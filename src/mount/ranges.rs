@@ -6,7 +6,7 @@ use std::ops::Range;
 /// Ranges that neither overlap nor touch.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByteRangeSet {
-    /// The start of each range by its end.
+    /// Maps the end of each range to its start.
     starts: BTreeMap<u64, u64>,
     bytes: u64,
 }

@@ -17,7 +17,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How long status 429 is retried. It is short, because 429 means either a temporary rate limit or a permanent limit on
 /// a count.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The cluster keeps idempotency records for 24 hours. A later retry could take effect twice.
+/// Upper limit for the outage timeout. The cluster keeps idempotency records for 24 hours, so a later retry could take
+/// effect twice.
 const MAX_TIMEOUT: Duration = Duration::from_secs(23 * 3600);
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -63,7 +64,8 @@ impl RetryingClient {
                 ClientErrorKind::Refused(problem) if matches!(problem.status, 502..=504) => self.timeout,
                 _ => return Err(errno),
             };
-            // The client gives up shortly before its deadline. The margin prevents another full round of retries.
+            // `DirectoryClient` retries internally, and gives up shortly before its own deadline. Without this margin,
+            // the time that is left would start another full round of retries.
             if started.elapsed() + (timeout / 4).min(Duration::from_secs(2)) >= timeout {
                 return Err(errno);
             }
@@ -88,7 +90,7 @@ impl RetryingClient {
 fn errno_of(error: &ClientError) -> Errno {
     match error.code() {
         Some(Code::InvalidRequest) => Errno::EINVAL,
-        // Characters are checked before a name is sent.
+        // Invalid characters are rejected before a name is sent, so the path must have been too long.
         Some(Code::InvalidPath) => Errno::ENAMETOOLONG,
         Some(Code::Unauthenticated | Code::Forbidden) => Errno::EACCES,
         Some(Code::NotFound) => Errno::ENOENT,
@@ -105,8 +107,8 @@ fn errno_of(error: &ClientError) -> Errno {
     }
 }
 
-/// For requests that name an entry by its id. On `ESTALE` the kernel resolves the path again, if the system call has
-/// one.
+/// Maps `ENOENT` to `ESTALE`, for requests that name an entry by its id. On `ESTALE` the kernel resolves the path
+/// again, if the system call has one.
 pub(crate) fn stale_if_missing(errno: Errno) -> Errno {
     if errno == Errno::ENOENT { Errno::ESTALE } else { errno }
 }

@@ -12,7 +12,7 @@ use ringmaster_types::path::MAX_COMPONENT_BYTES;
 use crate::Result;
 use crate::volume::{InodeReply, OpenReply, ReaddirEntry, StatfsUsage};
 
-/// An inode number is not reused while the kernel knows it.
+/// The inode generation can be constant, because an inode number is not reused while the kernel knows it.
 const GENERATION: Generation = Generation(0);
 /// The unit of `statfs`.
 const BLOCK: u32 = 4096;
@@ -23,7 +23,8 @@ pub(crate) trait Respond: Send + 'static {
     fn respond(self, result: Result<Self::Value>);
 }
 
-/// The reply types of `fuser` share no trait for errors.
+/// Implements `Respond` for one reply type. It is a macro because the reply types of `fuser` share no trait for sending
+/// an error.
 macro_rules! respond {
     ($type:ty, |$reply:pat_param, $value:ident: $of:ty| $send:expr) => {
         impl Respond for $type {

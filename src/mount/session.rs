@@ -112,7 +112,7 @@ pub async fn mount(directory: DirectoryClient, options: MountOptions) -> Result<
     Ok(MountedFileSystem { volume, mount_point, own, ended })
 }
 
-/// Every file with uncommitted data takes a descriptor.
+/// Raises the limit on open files to its maximum, because each file with uncommitted data may need a descriptor.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let maximum = getrlimit(Resource::Nofile).maximum;

@@ -10,7 +10,8 @@ use tempfile::NamedTempFile;
 
 use crate::cache::MountCache;
 
-/// The longest run in memory. Beyond it, sending the bytes costs more than the file does.
+/// The longest run that stays in memory. For a longer one, uploading the bytes costs more than creating a temporary
+/// file does.
 const MAX_RUN: u64 = 64 << 10;
 /// Writes go to a file once the mount has this many uncommitted bytes, which bounds the memory of all runs.
 const MAX_DIRTY: u64 = 8 << 20;

@@ -1,4 +1,6 @@
-//! Sends patches within a memory limit, and opens and discards drafts.
+//! Sends patches within a memory limit, and opens and discards drafts. A patch is a request that changes byte ranges of
+//! a file or a draft. A draft is a private copy of a file in the cluster, which can be committed atomically. An early
+//! upload fills a draft while the file is still being written.
 
 use std::sync::Arc;
 
@@ -49,7 +51,7 @@ impl Drop for DraftGuard {
     }
 }
 
-/// Does not wait: a draft that cannot be closed expires.
+/// Closes a draft in the background. A failure is ignored, because the draft expires anyway.
 pub(crate) fn discard_draft(directory: DirectoryClient, id: u64) {
     task::spawn(async move { directory.close_draft(id).await.ok() });
 }
@@ -65,7 +67,7 @@ impl PatchUploader {
         (stop.child_token(), running.token())
     }
 
-    /// Frees the quota that the drafts of early uploads take. Returns whether there were any.
+    /// Stops all early uploads, which frees the quota that their drafts use. Returns whether there were any.
     pub(crate) async fn stop_early_uploads(&self) -> bool {
         let (stop, running) = std::mem::take(&mut *self.early.lock());
         let had_any = !running.is_empty();
@@ -75,7 +77,8 @@ impl PatchUploader {
         had_any
     }
 
-    /// Unlike dropping the draft, this waits, so that the next draft has its quota.
+    /// Discards a draft. Unlike dropping the guard, this waits for the response, so that the freed quota is available
+    /// to the next draft.
     pub(crate) async fn close_draft(&self, mut draft: DraftGuard) {
         if let Some(directory) = draft.directory.take() {
             self.remote.closed.run_until_cancelled(directory.close_draft(draft.id)).await;

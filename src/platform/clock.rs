@@ -67,8 +67,9 @@ impl SharedClock {
         if ahead_ms.unsigned_abs() <= CLOCK_SKEW_WARNING_MS {
             return ahead_ms;
         }
-        // A clock that has been set right since the measurement must not be corrected twice. No certificate would be
-        // valid at the resulting time, so no connection could bring a new measurement.
+        // If the wall clock has been corrected since the offset was measured, applying the offset would make the time
+        // wrong again. All certificates could then look invalid, and without a TLS connection the offset would never be
+        // measured again.
         let stepped_ms = self.origin_ms().saturating_sub(self.offset.origin_ms.load(Ordering::Relaxed));
         let was_corrected = stepped_ms.abs_diff(ahead_ms) < stepped_ms.unsigned_abs();
         if was_corrected { 0 } else { ahead_ms }

@@ -1,8 +1,8 @@
 //! SHA-256 and MD5 of file data.
 //!
-//! SHA-256 is ring's, whose assembly takes three fifths of the time of the crate `sha2` on processors without SHA
-//! instructions. Where there are such instructions, both use them. `sha2` remains for hashes whose state is stored, so
-//! that another node can resume them, and in `domain`, which is below this crate.
+//! SHA-256 comes from `ring`. On processors without SHA instructions, its assembly takes three fifths of the time of
+//! the crate `sha2`; where those instructions exist, both use them. `sha2` is still used for hashes whose state is
+//! stored so that another node can resume them, and in `domain`, which cannot depend on this crate.
 
 mod md5;
 

@@ -25,7 +25,7 @@ pub struct SignupRequest {
 #[serde(deny_unknown_fields)]
 pub struct LoginRequest {
     pub username: String,
-    /// The password, or a one-time code of an admin.
+    /// The password, or a one-time code that an admin has issued.
     pub password: String,
     /// The password to set, if `password` is a one-time code.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -168,13 +168,15 @@ impl RingReport {
 pub struct RingStatus {
     #[serde(flatten)]
     pub ring: RingInfo,
-    /// The effective value, which is never above `copies`.
+    /// The number of machines that must hold a copy before a write is acknowledged. This is the policy's value, capped
+    /// at `copies`.
     #[serde(default = "one")]
     pub min_copies: u32,
     /// In the order of their names.
     #[serde(default)]
     pub machines: Vec<MachineInfo>,
-    /// Sentences for the operator: writes are refused for lack of machines, or copies have to share one.
+    /// Warnings for the operator, for example that there are too few machines to accept writes, or to keep a file's
+    /// copies on separate machines.
     #[serde(default)]
     pub warnings: Vec<String>,
     /// Data directories by server id, in decimal. Only for admins, and only for servers that have reported to the node

@@ -238,7 +238,7 @@ pub struct AccessResponse {
     pub allowed: bool,
     pub reason: String,
     pub version: Option<u64>,
-    /// The fence of the last lock on the file; 0 if it was never locked.
+    /// The fencing number of the last lock on the file; 0 if it was never locked.
     pub fence: u64,
 }
 
@@ -372,7 +372,8 @@ pub struct ServerInfo {
     /// How much longer the cluster waits for the server before it repairs its copies, in milliseconds.
     #[serde(default)]
     pub awaited_ms: Option<u64>,
-    /// Copies from before its last return, still to be verified.
+    /// The number of copies that the server stored before it last rejoined the cluster, and that are still to be
+    /// verified.
     #[serde(default)]
     pub stale: u64,
     /// A drain has been requested.
@@ -416,7 +417,8 @@ pub struct RingInfo {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReplicationResponse {
-    /// Queued repairs, copies on servers that are down, and `to_verify`; without any, the sum of `by_copies`.
+    /// The sum of queued repairs, copies on servers that are down, and `to_verify`. If that sum is 0, this is the sum
+    /// of `by_copies` instead.
     pub pending: u64,
     pub in_flight: u64,
     pub bytes_per_second: u64,
@@ -436,7 +438,7 @@ pub struct ReplicationResponse {
     pub garbage: u64,
     /// Copies of deleted files that are still on the disks, by server.
     pub to_delete: Vec<PendingDeletionInfo>,
-    /// When the last hold of a running backup expires; null if no backup is running.
+    /// Until when running backups suspend the deletion of copies; null if no backup is running.
     pub backup_until: Option<String>,
     /// A sample of the files with the fewest valid copies.
     pub at_risk: Vec<FileAtRisk>,
@@ -455,7 +457,7 @@ pub struct PendingDeletionInfo {
     /// The earliest times at which the first and the last copy may be deleted.
     pub first_at: String,
     pub last_at: String,
-    /// If a backup holds the copies, the latest time at which that hold ends.
+    /// If a running backup suspends the deletion of these copies, the latest time at which the suspension ends.
     pub held_until: Option<String>,
 }
 
@@ -471,7 +473,7 @@ pub struct SweepInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SweepName {
-    /// Follows a change of the policy's `copies`.
+    /// Adjusts the number of copies of existing files after the policy's `copies` has changed.
     Copies,
     Balance,
 }

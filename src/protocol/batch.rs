@@ -28,10 +28,11 @@ use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
 /// The header with the request id of each item, in order and separated by commas. An empty id means unknown.
 pub const REQUEST_IDS: &str = "ringmaster-request-ids";
 
-/// The header of a call that no user waits for, and its value (RFC 9218). A slow disk then has more time for the parts.
+/// The header name and value (RFC 9218) that mark a background call, for which no user waits. In a batched read with
+/// this header, the file server waits longer for a slow disk before it omits a part from the response.
 pub const BACKGROUND: (&str, &str) = ("priority", "u=7");
-/// The header of a background call that repairs a last copy, and its value. The file server reserves time for such
-/// calls.
+/// The header name and value that mark a background call as the repair of data with only one copy left. While such
+/// calls run, the file server throttles clients for a part of the time, so that they cannot starve the repair.
 pub const LAST_COPY: (&str, &str) = ("ringmaster-last-copy", "1");
 
 /// The largest copy in a batch, in bytes. Larger copies are streamed in separate calls.

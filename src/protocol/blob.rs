@@ -30,7 +30,7 @@ pub mod headers {
     pub const EPOCH: &str = "ringmaster-epoch";
     pub const COPY_ID: &str = "ringmaster-copy-id";
     pub const SHA256: &str = "ringmaster-sha256";
-    /// A trailer of a `PUT`, beside [`SHA256`]: eight hexadecimal digits.
+    /// The CRC of the body, as eight hexadecimal digits. A `PUT` sends it as a trailer, together with [`SHA256`].
     pub const CRC: &str = "ringmaster-crc";
     /// The size of the body of a `PUT` with trailers, which cannot have a `Content-Length`.
     pub const LENGTH: &str = "ringmaster-length";

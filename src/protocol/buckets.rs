@@ -40,9 +40,10 @@ pub struct BucketInfo {
     pub limited_access: bool,
     /// `Enabled` or `Suspended`; null if it was never set, or if the bucket is another user's.
     pub versioning: Option<String>,
-    /// False also if the bucket is another user's.
+    /// Whether object lock is enabled. Always false for another user's bucket.
     pub object_lock: bool,
-    /// It is another user's, and the caller has attached its name.
+    /// The bucket belongs to another user, and the caller has attached it, so that it appears in the caller's list of
+    /// buckets.
     pub attached: bool,
 }
 

@@ -12,9 +12,9 @@
 //! no clock is involved. A capability for another file server, which is to fetch a copy, has an expiry time and a
 //! signature. File servers can verify such a capability, but cannot create one.
 //!
-//! Both sides use the cluster's agreed time (`directory/health/timekeeping.rs`), so the expiry has no tolerance. A file
-//! server's view of that time lags by the response latency, at most a second, and two nodes differ by a quarter of a
-//! second. A capability may outlive its expiry by that much.
+//! Both sides use the cluster's agreed time (`directory/health/timekeeping.rs`), so the expiry check allows no extra
+//! time for clock differences. A file server's view of that time lags by the response latency, at most a second, and
+//! two nodes differ by a quarter of a second. A capability may outlive its expiry by that much.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -2,7 +2,7 @@
 //!
 //! Users choose names freely, and invisible characters can disguise them. A direction override makes
 //! `invoice\u{202e}fdp.exe` appear to end in `pdf`, and a zero-width character makes two names look the same. The web
-//! page has the same list of characters (`base/hidden.js`).
+//! page has the same list of characters (`base/preact.js`).
 
 use std::borrow::Cow;
 

@@ -1,4 +1,6 @@
-//! The JSON of `/patch` and of the `/fs` routes, which a mount uses. Times are nanoseconds since 1970.
+//! The JSON of `/patch` and of the `/fs` routes, which a mount uses. Times are nanoseconds since 1970. A *patch*
+//! changes some bytes of a file. A *draft* is a private copy of a file's content, which can be patched and committed
+//! later. A *lease* holds a client's advisory locks for as long as the client renews it.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,8 +14,8 @@ pub const MAX_READ_BYTES: u64 = 64 << 20;
 pub const VERSION_HEADER: &str = "ringmaster-file-version";
 /// The response header of `/fs/read` with the size of that whole version.
 pub const SIZE_HEADER: &str = "ringmaster-file-size";
-/// The request header of `/patch` with one or two versions that the patch builds on. It is not a query parameter,
-/// because earlier releases refuse those that they do not know.
+/// The request header of `/patch` with one or two file versions that the patch builds on, so that the server can detect
+/// a rollback that has lost them. It is a header because earlier releases refuse unknown query parameters.
 pub const BASE_HEADER: &str = "ringmaster-base-version";
 /// A lease ends after this many seconds without renewal.
 pub const LEASE_SECS: u64 = 30;
@@ -26,7 +28,7 @@ pub enum InodeKindName {
     #[default]
     File,
     Directory,
-    /// Its content is its target.
+    /// A symbolic link, whose target is stored as its content.
     Symlink,
     Fifo,
     Socket,
@@ -72,7 +74,8 @@ pub struct InodeInfo {
     pub origin: u64,
     pub writable: bool,
     pub has_properties: bool,
-    /// Absent for a file, and for a directory that has not been empty since schema 1.
+    /// The number of subdirectories. Absent for a file, and for a directory that has not been empty since schema 1,
+    /// which did not count them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subdirectories: Option<u64>,
 }
@@ -196,7 +199,8 @@ pub struct WithPosix<T> {
     pub posix: Option<PosixInfo>,
 }
 
-/// A change of some bytes, sent as query parameters. The fields take effect in their order.
+/// A change of some bytes, sent as query parameters. The fields are applied in the order in which they are declared
+/// here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EditParams {
     /// The new size, smaller or larger.
@@ -218,7 +222,8 @@ pub struct PatchParams {
     /// Commit this draft, with `edit` applied to it.
     pub draft: Option<u64>,
     pub set: PosixUpdate,
-    /// A random name for an open file, or 0. A patch drops the previous version if the same writer made it.
+    /// A random id that the client gives to an open file, or 0 for none. If a patch with the same id created the
+    /// previous version, that version is not kept as an old version.
     pub writer: u64,
     /// The file must still have this `InodeInfo::origin`.
     pub origin: Option<u64>,
@@ -226,7 +231,7 @@ pub struct PatchParams {
     pub lease: Option<u64>,
 }
 
-/// A draft with its size, or a lease.
+/// The id and size of a draft, or the id of a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandleResponse {
     pub id: u64,

@@ -1,6 +1,8 @@
-//! The HTTP headers in which directory nodes and file servers name their generation.
+//! The HTTP headers in which directory nodes and file servers send their generation, a counter that each disaster
+//! recovery raises to exclude the old nodes.
 //!
-//! A message without them is of the original generation. Generations are compared only within one cluster.
+//! A message without these headers belongs to the cluster's first generation. Generations are compared only within one
+//! cluster.
 
 use ringmaster_types::{ClusterId, Generation};
 
@@ -13,7 +15,7 @@ pub const GENERATION_OF: &str = "ringmaster-generation-of";
 /// spaces. In a directory node's probe: its own peer URL.
 pub const DIRECTORY_NODES: &str = "ringmaster-directory-nodes";
 
-/// A generation as a process names it to others.
+/// The generation and cluster id that a process sends with its messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GenerationStamp {

@@ -40,8 +40,8 @@ impl InventoryReport {
     }
 }
 
-/// Body of `POST /inventory/sum`: the count and checksum of the server's copies in a range. It is refused as
-/// [`InventoryReport`] is.
+/// Body of `POST /inventory/sum`: the count and checksum of the server's copies in a range. Like [`InventoryReport`],
+/// it is refused if its epoch differs from the directory's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventorySum {
     pub server_id: ServerId,
@@ -52,7 +52,7 @@ pub struct InventorySum {
     #[serde(default)]
     pub through: Option<BlobId>,
     pub copies: u64,
-    /// See `CopySum`: 32 hexadecimal digits.
+    /// The checksum of the copies, as `CopySum` computes it. It is sent as 32 hexadecimal digits.
     #[serde(with = "hexadecimal")]
     pub sum: u128,
 }

@@ -96,7 +96,7 @@ impl From<KeyInfo> for KeyDetails {
     }
 }
 
-/// The full response to `GET /keys`. `KeyInfoList` reads a part of it.
+/// The full response to `GET /keys`. `KeyInfoList` parses the same response, but has fewer fields per key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KeyList {

@@ -100,7 +100,8 @@ pub struct LinkList {
     pub links: Vec<LinkInfo>,
 }
 
-/// The response to an upload through a link. It repeats what the visitor sent, also if the file got another name.
+/// The response to an upload through a link. It has the name that the visitor sent, even if the file was stored under
+/// another name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct UploadReceipt {

@@ -1,4 +1,5 @@
-//! Files and extents without a usable copy: `/admin/lost/…` and `/readable`.
+//! The JSON of `/admin/lost/…` and `/readable`, which report files and extents without a usable copy. An admin can
+//! *write off* such an extent, which accepts its data as lost.
 
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +57,7 @@ pub struct LostExtentInfo {
     /// The file servers on which a copy is recorded.
     pub server_ids: Vec<u64>,
     pub state: LossState,
-    /// A write-off would change it.
+    /// Whether writing off this extent would still change anything.
     pub needs_write_off: bool,
     /// Why a write-off would be refused now.
     pub blocked: Option<String>,

@@ -38,7 +38,8 @@ pub struct RegisterRequest {
     /// The cluster that the data directory belongs to; `None` before the first admission.
     #[serde(default)]
     pub cluster_id: Option<ClusterId>,
-    /// The incarnation that was admitted last; `None` before the first admission.
+    /// The incarnation that was admitted last; `None` before the first admission. An incarnation is a random id for one
+    /// registration. Knowing the last one proves that the data directory is not an older image or a clone.
     #[serde(default)]
     pub last: Option<Incarnation>,
     /// The incarnation to be admitted. A retry sends the same one.

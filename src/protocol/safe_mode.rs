@@ -1,5 +1,6 @@
-//! Safe mode, in which no stored copy is deleted, and the log position by which file servers reveal a rewound
-//! directory.
+//! The JSON of safe mode, in which no stored copy is deleted, and the log positions that nodes exchange with file
+//! servers. A file server that has seen a later position than the directory has reveals a *rewind*: a rollback of the
+//! directory's log.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +16,9 @@ pub struct SafeModeResponse {
     /// Copies in quarantine: they belong to no file in the index.
     pub orphans: u64,
     pub orphan_bytes: u64,
-    /// Those of the orphans that were stored before a directory node restarted. They stay until an admin turns safe
-    /// mode off, which also works while it is off.
+    /// The number of orphans that were stored before a directory node restarted, and so may result from an unnoticed
+    /// rollback. They stay until an admin confirms the index by turning safe mode off. That request also works if safe
+    /// mode is already off.
     #[serde(default)]
     pub unconfirmed_orphans: u64,
     /// How long an orphan is kept after it was found, in milliseconds.
@@ -44,7 +46,8 @@ pub struct SafeModeChange {
     /// With `on`: a note of at most 1,000 bytes, which every user can read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// Without `on`: the reasons that the caller has seen. The request is refused if there is another one.
+    /// If `on` is false: the reasons for safe mode that the caller has reviewed. The request is refused if safe mode
+    /// has any other reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accept: Option<Vec<String>>,
 }
@@ -64,8 +67,8 @@ impl SafeModeChange {
 /// The header in which a directory node says what a deletion is based on: [`LogPosition::to_header`] of the index that
 /// lists the copies as garbage, or [`OWN_COPIES`]. Releases before schema 2 neither send nor read it.
 pub const LOG_POSITION: &str = "ringmaster-log-position";
-/// The value of [`LOG_POSITION`] when a node takes back copies of a write of its own, which no rewound index can
-/// affect.
+/// The value of [`LOG_POSITION`] when a node deletes the copies of a write that it has abandoned. That decision does
+/// not rely on the index, so a rewind cannot make it wrong.
 pub const OWN_COPIES: &str = "none";
 
 /// A position in the directory's log: the body and the response of a file server's `POST /log-position`.

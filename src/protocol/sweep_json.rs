@@ -1,4 +1,4 @@
-//! The JSON of a sweep, which keeps a field that `SweepInfo` does not have.
+//! Serializes the status of a background scan (`SweepInfo`), adding an obsolete field that older clients require.
 
 use serde::Serialize;
 

@@ -19,12 +19,13 @@ pub const DEFAULT_CACHE_BYTES: usize = 160 << 20;
 /// Open files of the Raft log, which is short.
 const LOG_OPEN_FILES: i32 = 256;
 
-/// Maximum open files of the state. Each get from a closed file must open it and read its footer and top-level index.
-/// The index of a hundred million files is about 70 GB, in table files of 64 MiB.
+/// Maximum open table files of the state's database. Each get from a closed table file must open it and read its footer
+/// and top-level index. The metadata of a hundred million user files takes about 70 GB, in table files of 64 MiB, so
+/// all of those can stay open.
 const STATE_OPEN_FILES: u64 = 4096;
 
-/// Flushes and compactions at the same time, of both stores together. A flush must not wait for a compaction of another
-/// of the twenty families, or writes stall.
+/// The number of concurrent flushes and compactions, for the Raft log and the state together. There must be enough that
+/// a flush never waits for the compaction of another column family, which would stall writes.
 const BACKGROUND_JOBS: i32 = 4;
 
 /// The share of a memtable used for its Bloom filter: 25 bits for a row of 150 bytes.
@@ -105,7 +106,7 @@ impl RocksOptionsFactory {
         let mut options = Options::default();
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(write_buffer);
-        // Most gets of a write are for rows that are not there yet.
+        // Give memtables a Bloom filter, because most lookups during a write are for rows that do not exist yet.
         options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER);
         options.set_memtable_whole_key_filtering(true);
         options.set_compression_type(DBCompressionType::Lz4);
@@ -212,7 +213,8 @@ mod tests {
         (read() - before) / GETS
     }
 
-    /// The tiny cache models the share of one file of a few megabytes among a thousand.
+    /// The cache is tiny, to model the share of the cache that one table file gets in a database with a thousand of
+    /// them.
     #[test]
     fn uncached_get_reads_only_a_few_small_blocks() {
         let rocks = RocksOptionsFactory::with_cache(64 << 10);

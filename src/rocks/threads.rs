@@ -12,8 +12,8 @@ const COMPACTIONS: i32 = BACKGROUND_JOBS - FLUSHES;
 /// The number of [`BackgroundThreads`] now, and the highest so far. The pools never shrink.
 static HOLDERS: Mutex<(i32, i32)> = Mutex::new((0, 0));
 
-/// One more thread of each kind for a database on a disk of its own. Otherwise one disk that hangs during a flush would
-/// stop the flushes, and soon the writes, of all other databases.
+/// Reserves one more flush thread and one more compaction thread, for a database on a disk of its own. Otherwise one
+/// disk that hangs during a flush would stop the flushes, and soon the writes, of all other databases.
 #[derive(Debug)]
 pub struct BackgroundThreads(());
 

@@ -1,8 +1,8 @@
 //! Keeps log filters such as `ringmaster::consensus=debug` working.
 //!
 //! The target of a log line is its module path, which starts with the name of its crate (`ringmaster_consensus`).
-//! Filters in users' configuration files name the paths of release 33ec411, which was a single crate. Both spellings
-//! match.
+//! Filters in users' configuration files may name the paths of release 0.1.0, which was a single crate. Both the old
+//! and the current paths match.
 
 /// The path of each logging module in release 0.1.0, and its path in 0.2.0. The longest matching entry applies.
 const MOVED: &[(&str, &str)] = &[
@@ -59,7 +59,8 @@ const RENAMED: &[(&str, &str)] = &[
     ("ringmaster_fileserver::store::growing", "ringmaster_fileserver::store::file_writer"),
 ];
 
-/// Returns `filter` with directives for the current paths of all modules that it selects by their released paths.
+/// Returns `filter` with added directives for the current paths of all modules that it selects by a path from an
+/// earlier release.
 pub(crate) fn translate(filter: &str) -> String {
     apply_moves(&apply_moves(filter, "ringmaster:", MOVED), "ringmaster_", RENAMED)
 }

@@ -58,7 +58,7 @@ impl fmt::Debug for CertificateAuthority {
 
 impl CertificateAuthority {
     /// # Errors
-    /// When the cryptography library rejects the derived key, which no secret causes.
+    /// When the cryptography library rejects the derived key. This is not expected for any secret.
     pub fn new(secret: &ClusterSecret) -> anyhow::Result<Self> {
         let seed = secret.derive("certificate authority");
         let mut params = CertificateParams::default();

@@ -19,7 +19,8 @@ use super::identity::{ExpectedPeer, MemberIdentity};
 use super::read_ahead::ReadAheadStream;
 use super::reason::causes;
 
-/// Covers DNS, TCP and TLS. A read waits this long for a machine that is off before it tries another copy.
+/// The timeout for DNS, TCP and TLS together. If a file server's machine is off, a file read waits this long before it
+/// tries the copy on another server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// When a second connection attempt starts beside the first. Linux repeats a lost SYN only after one second, which is
 /// too late for [`CONNECT_TIMEOUT`]. A quarter of that leaves time for the TLS handshake.
@@ -62,7 +63,8 @@ pub async fn dial(
     connected.map_err(|_| "the connection timed out")?.map_err(|error| causes(&*error))
 }
 
-/// Opens a TCP connection although one packet may be lost. A refusal is returned at once.
+/// Opens a TCP connection. A second attempt starts after a short delay, in case the first packet was lost. If the first
+/// attempt is refused, the error is returned at once.
 async fn connect_tcp(uri: Uri) -> Result<TcpStream, Box<dyn Error + Send + Sync>> {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);

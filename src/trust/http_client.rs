@@ -28,7 +28,8 @@ pub struct HttpClient {
 enum HttpTransport {
     Sockets,
     Pooled(ConnectionPool, MemberIdentity),
-    /// Users have no certificate.
+    /// The simulated network, with the caller's credentials. They are `None` for a user, because users have no
+    /// certificate.
     Simulated(Option<SimulatedCaller>),
 }
 
@@ -190,7 +191,8 @@ impl HttpSendError {
         }
     }
 
-    /// The innermost cause. It never contains the URL, which may hold a ticket.
+    /// The innermost cause. It never contains the URL, which may hold a ticket (a signed parameter that authorizes a
+    /// transfer).
     pub fn root_cause(self) -> String {
         let error: Box<dyn Error> = match self.0 {
             HttpSendErrorCause::Sockets(error) => Box::new(error.without_url()),

@@ -14,7 +14,7 @@ use super::identity::{ExpectedPeer, MemberIdentity};
 use super::simulated::SimulatedCaller;
 use ringmaster_platform::host;
 
-/// More than a cluster has members. The cache is cleared at this size.
+/// The cache of clients is cleared at this size, which exceeds the number of members of any cluster.
 const MAX_CLIENTS: usize = 16_384;
 
 /// One HTTP client per member, so that a connection to one member is never reused for another. Clones share the
@@ -30,7 +30,8 @@ struct MemberClientsInner {
 
 #[derive(Default)]
 struct HttpClientCache {
-    /// The generation of the credentials that the clients use.
+    /// The change counter of the credentials when the cached clients were built. It grows when the certificate or the
+    /// trusted CAs change.
     generation: u64,
     by_peer: HashMap<ExpectedPeer, reqwest::Client>,
 }
@@ -72,7 +73,8 @@ impl MemberClients {
         let mut clients = self.0.clients.lock();
         let generation = self.0.credentials.generation();
         if clients.generation != generation {
-            // Pooled connections use the old certificate, or none. Their requests in flight continue.
+            // The cached clients are dropped, because their connections use the old certificate, or none. Their
+            // requests in flight continue.
             *clients = HttpClientCache { generation, by_peer: HashMap::new() };
         }
         if let Some(client) = clients.by_peer.get(&expected) {

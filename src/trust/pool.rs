@@ -91,7 +91,8 @@ struct PooledConnection {
     driver: Option<http1::Connection<MemberStream, reqwest::Body>>,
     address: String,
     host: HeaderValue,
-    /// The generation of the credentials that were used in the handshake.
+    /// The change counter of the credentials at the time of the handshake. The connection is not reused once the
+    /// credentials have changed.
     generation: u64,
     last_used: Instant,
 }

@@ -115,7 +115,8 @@ impl CertificateFaults {
 
 /// When a DER certificate expires, in milliseconds since the Unix epoch; `None` if it is malformed.
 ///
-/// webpki reveals the time only in an error, and checks it before the issuer, so it is asked about the far future.
+/// webpki reveals the expiry only in its error for an expired certificate, so this function verifies the certificate at
+/// a time in the far future. No CA is needed, because webpki checks the expiry before the issuer.
 pub fn certificate_expiry_ms(der: &[u8]) -> Option<u64> {
     let certificate = &CertificateDer::from(der);
     let far_future = UnixTime::since_unix_epoch(Duration::from_secs(u64::from(u32::MAX) * 1_000));

@@ -34,7 +34,7 @@ pub struct IssuedCertificate {
 
 impl UsersCa {
     /// # Errors
-    /// When the cryptography library rejects the derived key, which no secret causes.
+    /// When the cryptography library rejects the derived key. This is not expected for any secret.
     pub fn new(secret: &ClusterSecret) -> anyhow::Result<Self> {
         // One seed in four billion is not a valid P-256 scalar.
         let key = (0..8)

@@ -28,7 +28,7 @@ pub enum GenerationRelation {
 }
 
 impl Generation {
-    /// The generation of a cluster that was never recovered, and of every process that names none.
+    /// The generation of a cluster that was never recovered. It is also assumed for a process that sends no generation.
     pub const ORIGINAL: Self = Self { counter: 0, id: 0 };
 
     /// The generation after the one with `counter`, or `None` if no counter is left.

@@ -1,4 +1,4 @@
-//! Identifiers and small values. A raw integer or string stops at the edge; inside, each has its own type.
+//! Identifiers and small values. Raw integers and strings are converted to these types at the API boundary.
 
 use std::fmt;
 

@@ -15,7 +15,8 @@ pub const MAX_COMPONENTS: usize = 128;
 /// A path from the root of a user's tree: UTF-8 components, none of them empty, `.` or `..`, none with a control
 /// character. The root itself has no components.
 ///
-/// The log holds paths as texts, and reads them by `parse`: its rules may be loosened, but never made stricter.
+/// The Raft log stores paths as text and decodes them with `parse`. Its rules may therefore be loosened but never made
+/// stricter, or existing entries would become unreadable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FilePath {
     components: Vec<String>,

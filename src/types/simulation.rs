@@ -11,7 +11,8 @@ use std::sync::OnceLock;
 /// Whether this build can run in the simulator.
 pub const IS_POSSIBLE: bool = cfg!(feature = "injected-bugs");
 
-/// The simulator's side of the hooks. A process runs one seed, so it has one for its lifetime.
+/// The simulator's implementation of the hooks. A process simulates a single seed, so one instance serves it for its
+/// whole lifetime.
 pub trait SimulationHooks: Send + Sync {
     /// Whether the run has the bug with this name.
     fn is_injected(&self, bug: &'static str) -> bool;
@@ -74,8 +75,8 @@ macro_rules! rare_paths {
 }
 
 /// Declares an enum of bugs that only the simulator injects. `Bug::Variant.is_injected()` guards the code that prevents
-/// one. Unlike an [`InjectedBug`](crate::injected_bug::InjectedBug), several can be active at once, so that a trial can
-/// also switch off a second layer of protection.
+/// one. Unlike an [`InjectedBug`](crate::injected_bug::InjectedBug), several can be active at once, so that a test can
+/// also disable a second safeguard that would hide the bug.
 #[macro_export]
 macro_rules! simulated_bugs {
     ($(#[$meta:meta])* $visibility:vis enum $name:ident { $($(#[$doc:meta])* $variant:ident = $text:literal,)+ }) => {

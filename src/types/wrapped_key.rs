@@ -1,4 +1,4 @@
-//! The cluster's data key in encrypted form, as the state machine stores it and the protocol opens it.
+//! The cluster's data key in encrypted form. The state machine stores it, and the protocol crate decrypts it.
 //!
 //! It is part of the protocol's public API, so unlike other rows it cannot gain a field.
 

@@ -69,7 +69,8 @@ pub(super) async fn mkcol(
     headers: &HeaderMap,
     conditions: &MatchedConditions,
 ) -> DavResult {
-    // rclone creates every directory on the way to a file, and accepts only this status for one that exists.
+    // Report a parent of a shared entry as existing. rclone creates every directory on the way to a file, and accepts
+    // only status 405 for one that exists.
     if shares::leads_to_share(caller, resource).await? {
         return Err(DavError::new(
             StatusCode::METHOD_NOT_ALLOWED,
@@ -84,8 +85,8 @@ pub(super) async fn mkcol(
     Ok(StatusCode::CREATED.into_response())
 }
 
-/// Deletes a directory with everything below it in one commit. A smaller `DavDepth` deletes only a file or an empty
-/// directory.
+/// Deletes a directory with everything below it in one commit. With a `Depth` header of 0 or 1, only a file or an empty
+/// directory is deleted.
 pub(super) async fn delete(
     caller: &Caller,
     resource: &DavPath,

@@ -126,7 +126,7 @@ struct PropfindListing {
 }
 
 impl PropfindListing {
-    /// Lists a folder that only leads to shares.
+    /// Lists a folder that the caller cannot access, but that has entries below it which are shared with the caller.
     async fn path_to_shares(&self, children: Vec<SharedFolderChild>) -> DavResult {
         let folder = |href: String| row(&href, &self.propstats(|name| live::value_of_path_to_share(&name.local), &[]));
         let mut text = format!("{MULTISTATUS_START}{}", folder(self.target.href(self.target.path(), true)));

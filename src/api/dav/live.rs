@@ -53,7 +53,7 @@ pub(super) struct QuotaProperties {
 }
 
 impl QuotaProperties {
-    /// A user without a quota has the free space of the cluster.
+    /// Reads the caller's usage. For a user without a quota, the cluster's free space is reported as available.
     pub(super) async fn of(caller: &Caller) -> ApiResult<Self> {
         let usage = caller.usage().await?;
         let available = match usage.max_bytes {
@@ -64,7 +64,8 @@ impl QuotaProperties {
     }
 }
 
-/// The value of a property of a folder that only leads to shares.
+/// A property's value for a folder that the caller sees only because a shared entry is below it. Such a folder has only
+/// `resourcetype`.
 pub(super) fn value_of_path_to_share(name: &str) -> Option<String> {
     (name == "resourcetype").then(|| "<D:collection/>".to_owned())
 }

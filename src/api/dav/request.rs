@@ -8,7 +8,7 @@ use super::url::{DavPath, split};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_protocol::problem::Code;
 
-/// The value of the `DavDepth` header: how many levels below an entry a request covers.
+/// The value of the `Depth` header: how many levels below an entry a request covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DavDepth {
     Zero,
@@ -16,7 +16,7 @@ pub(super) enum DavDepth {
     Infinity,
 }
 
-/// Parses the `DavDepth` header. The default is infinity.
+/// Parses the `Depth` header. The default is infinity.
 pub(super) fn depth(headers: &HeaderMap) -> ApiResult<DavDepth> {
     match headers.get("depth").map(|value| value.as_bytes().to_ascii_lowercase()).as_deref() {
         None | Some(b"infinity") => Ok(DavDepth::Infinity),
@@ -35,7 +35,8 @@ pub(super) fn overwrites(headers: &HeaderMap) -> ApiResult<bool> {
     }
 }
 
-/// Refuses the parts of a changing request that would otherwise be ignored although they alter its meaning.
+/// Refuses a write request that has a query, a method override or a repeated WebDAV header. Ignoring these could change
+/// what the request does.
 pub(super) fn check_change(parts: &Parts) -> ApiResult<()> {
     if parts.uri.query().is_some() {
         return Err(ApiError::invalid("a WebDAV URL cannot have a query: encode a ? in a name as %3F"));

@@ -1,7 +1,7 @@
 //! The folders that lead to shares: `/shared/`, `/shared/NAME/`, and the parents of a shared entry.
 //!
-//! A receiver has no access to these directories. They are derived from the paths of the receiver's shares, and show
-//! nothing else.
+//! The recipient of a share has no access to these directories. Their listings are derived from the paths of the
+//! recipient's shares, and show nothing else.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,8 @@ pub(super) enum SharedFolderChild {
 /// The entries of a folder that leads to shares, sorted by name. `None` if no share is below `target`.
 pub(super) async fn children(caller: &Caller, target: &DavPath) -> ApiResult<Option<Vec<SharedFolderChild>>> {
     let Some(owner) = target.owner() else { return Ok(None) };
-    // Within a share, a missing name is just missing, and the list of shares need not be read.
+    // If the caller can see the parent, the target is inside a share. It then really does not exist, so the list of
+    // shares need not be read.
     if let Some(parent) = target.parent()?
         && try_stat(caller, &parent).await?.is_some()
     {

@@ -1,8 +1,9 @@
 //! COPY of a directory. Its contents are listed page by page and copied into a temporary sibling of the destination,
 //! which one commit then renames into place. An interrupted copy therefore leaves the destination unchanged.
 //!
-//! A versioned bucket is filled in place instead: there, a directory cannot be renamed onto a deleted name or under
-//! object lock, and a temporary directory would leave versions behind.
+//! In a versioned bucket, the contents are copied directly to the destination. A temporary directory would leave
+//! versions behind there, and the rename would fail under object lock, or if the destination's name is still in use by
+//! files with delete markers.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -47,7 +48,8 @@ pub(super) async fn copy(
                     deleted => deleted?,
                 }
             } else if caller.stat(to.file()).await.is_ok() {
-                // `mkdir` would accept an implicit directory.
+                // `mkdir` alone would not detect this: it succeeds on a directory that exists only implicitly, as the
+                // prefix of S3 keys.
                 return Err(ApiError::new(Code::AlreadyExists, "the destination exists: choose another name"));
             }
             copy_tree(&caller, &from, &to, with_content).await

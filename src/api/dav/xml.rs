@@ -17,7 +17,8 @@ const XML: &str = "http://www.w3.org/XML/1998/namespace";
 /// Maximum nesting of elements in a value. Real properties are flat.
 const MAX_DEPTH: usize = 32;
 const LIMITS: XmlLimits = XmlLimits { nodes: 20_000, attributes: 1024, attributes_in_scope: 1024 };
-/// A stored value has a namespace declaration for each of its elements and attributes.
+/// The limits for parsing a stored value. They are higher, because storing adds a namespace declaration to each element
+/// and attribute.
 const STORED_LIMITS: XmlLimits =
     XmlLimits { attributes: 8192, attributes_in_scope: 2 * LIMITS.attributes + MAX_DEPTH, ..LIMITS };
 

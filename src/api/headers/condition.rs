@@ -46,7 +46,7 @@ impl ClientETag {
     fn parsed(&self) -> Option<ETag> {
         let (file, version) = self.opaque.split_once('-')?;
         let tag = ETag { file_id: FileId(file.parse().ok()?), version: Version(version.parse().ok()?) };
-        // Only the spelling that `Display` writes: no plus sign, no leading zero.
+        // Accept only the exact format that `Display` writes, without a plus sign or leading zeros.
         (tag.to_string().trim_matches('"') == self.opaque).then_some(tag)
     }
 }

@@ -42,7 +42,8 @@ pub(crate) fn evaluate(headers: &HeaderMap, by_tag: ConditionOutcome, modified_a
     if !headers.contains_key(header::IF_MATCH) && date(header::IF_UNMODIFIED_SINCE).is_some_and(changed_since) {
         return ConditionOutcome::Failed;
     }
-    // Only the same date shows that the client has these bytes: moving an older file onto a name sets the date back.
+    // Require an equal date, not merely a later one. If an older file is moved to this path, the content changes
+    // although its date goes back.
     let unchanged = date(header::IF_MODIFIED_SINCE) == Some(modified_at.0 / 1000);
     if !headers.contains_key(header::IF_NONE_MATCH) && unchanged {
         ConditionOutcome::NotModified

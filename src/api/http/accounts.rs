@@ -38,8 +38,8 @@ impl FromRequestParts<ApiState> for UnauthenticatedClient {
             header_text(header::USER_AGENT).chars().filter(|letter| !letter.is_control()).take(128).collect();
         let essence = header_text(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
         let is_json = essence.eq_ignore_ascii_case("application/json");
-        // A browser adds `Origin` to every cross-site POST, and a page cannot remove it. The other two cover old
-        // browsers.
+        // A browser adds `Origin` to every cross-site POST, and a page cannot remove it. The checks of `Sec-Fetch-Site`
+        // and `User-Agent` cover old browsers.
         let is_browser = ["origin", "sec-fetch-site"].iter().any(|name| parts.headers.contains_key(*name))
             || header_text(header::USER_AGENT).starts_with("Mozilla/");
         let may_be_forged = is_browser && !is_json;
@@ -52,9 +52,9 @@ impl FromRequestParts<ApiState> for UnauthenticatedClient {
     }
 }
 
-/// A browser has to send the JSON content type. Any site can make it send other types without a preflight request, and
-/// could thereby create an account in a private network. The check follows the body, so that the client gets the
-/// response.
+/// Creates an account. A browser must send the JSON content type: any site can make it send other types without a
+/// preflight request, and could thereby create an account in a private network. This is checked after the body has been
+/// read, so that the client receives the error.
 pub(crate) async fn signup(
     State(node): State<SharedNode>,
     client: UnauthenticatedClient,

@@ -134,7 +134,8 @@ impl RequestDigests {
         // A structured field has colons around its bytes, and may have parameters after them.
         let text = text.split(';').next().unwrap_or_default().trim().trim_matches(':');
         let has_length = |digest: &Vec<u8>| digest.len() == length;
-        // Scripts often send what `md5sum` prints. The lengths tell the two encodings apart.
+        // Accept hexadecimal as well as base64, because scripts often send the output of `md5sum`. The length
+        // distinguishes the two.
         let digest =
             STANDARD.decode(text).ok().filter(has_length).or_else(|| hex::decode(text).ok().filter(has_length));
         let digest = digest.ok_or_else(|| {

@@ -145,7 +145,8 @@ fn is_transfer(request: &Request) -> bool {
 }
 
 /// Authenticates the sender of an invalid request, so that only authenticated clients see validation errors. Handlers
-/// validate their input first, because one state read both authenticates the caller and serves the request.
+/// validate their input before they authenticate, because authentication is part of the same state read that serves the
+/// request.
 struct DeferredAuthCheck(Option<ApiResult<Caller>>);
 
 impl DeferredAuthCheck {

@@ -28,7 +28,7 @@ pub(crate) enum PortAudience {
 pub(super) struct RouteMiddleware {
     pub(super) node: SharedNode,
     pub(super) audience: PortAudience,
-    /// `None` for unknown paths, which are never shed.
+    /// The route's load-shedding class. `None` for unknown paths, which are exempt from load shedding.
     pub(super) class: Option<RequestClass>,
     pub(super) accepted: Option<AcceptedParameters>,
 }

@@ -80,7 +80,7 @@ async fn drain(mut rest: BodyDataStream) {
 pub(crate) struct DrainOnDropBody {
     /// `None` once the body has ended.
     body: Option<BodyDataStream>,
-    /// True if the client did not wait for `100 Continue`, or the first poll has sent it.
+    /// True if the client did not wait for `100 Continue`, or if polling the body has caused `100 Continue` to be sent.
     client_is_sending: bool,
 }
 

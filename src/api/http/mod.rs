@@ -107,7 +107,8 @@ fn routes() -> Vec<ApiRoute> {
         ApiRoute::get("/all", entries::all).class(RequestClass::Listings),
         ApiRoute::get("/list", entries::list).class(RequestClass::Listings),
         ApiRoute::get("/search", entries::search).class(RequestClass::Listings),
-        // The handler takes a request slot for each read of the feed, and holds none while it waits.
+        // This class is exempt from load shedding. The handler instead takes a request slot for each read of the feed,
+        // and holds none while it waits.
         ApiRoute::get("/changes", changes::list).class(RequestClass::Cluster),
         ApiRoute::get("/stat", entries::stat),
         ApiRoute::get("/readable", lost::readable),
@@ -175,7 +176,8 @@ fn routes() -> Vec<ApiRoute> {
         ApiRoute::post("/fs/draft/open", fs::patches::open_draft),
         ApiRoute::post("/fs/draft/patch", fs::patches::patch_draft).class(RequestClass::Uploads),
         ApiRoute::post("/fs/draft/close", fs::patches::close_draft),
-        // Never shed: a mount would lose its locks because the node is busy.
+        // Lease renewals are exempt from load shedding. Otherwise a mount would lose its locks whenever the node is
+        // busy.
         ApiRoute::post("/fs/lease", fs::leases::renew).class(RequestClass::Cluster),
         ApiRoute::post("/fs/lease/end", fs::leases::end),
         ApiRoute::get_and_post("/fs/lock", fs::leases::test_lock, fs::leases::set_lock),

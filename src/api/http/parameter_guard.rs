@@ -1,4 +1,5 @@
-//! Refuses the parts of a request that would change its meaning if the call honoured them.
+//! Refuses parameters, fields and headers that an endpoint does not support, if ignoring them would change what the
+//! request does.
 //!
 //! Programs add query parameters, JSON fields and headers of their own, and these stay harmless. A name is refused only
 //! if it has a meaning in this API, or an obvious one elsewhere, and the call does not implement it: `POST /delete`
@@ -19,7 +20,8 @@ use ringmaster_directory::error::{ApiError, ApiResult};
 pub(super) const METHOD_OVERRIDE: &str = "x-http-method-override";
 
 /// Names that select, restrict or redirect a change. Ignoring one would change something other than the client meant.
-/// Permissions such as `recursive` and `replace` are not listed, because ignoring one leads to a refusal at worst.
+/// Flags that only allow more, such as `recursive` and `replace`, are not listed, because ignoring one leads to a
+/// refusal at worst.
 const SIGNIFICANT_NAMES: &str = "file_id path owner from to from_owner to_owner version version_id upload_id part offset append \
                            permanently permission password downloads expires_at ttl_ms depth group sha256 md5 etag \
                            if_match if_none_match if_version expected_version dry_run";
@@ -42,7 +44,8 @@ pub(super) struct AcceptedParameters {
 enum RequestBodyKind {
     /// JSON whose type refuses unknown fields.
     Strict,
-    /// JSON whose type skips unknown fields, and the significant fields that it has.
+    /// JSON whose type ignores unknown fields. The string lists the names from `SIGNIFICANT_NAMES` that the endpoint
+    /// accepts.
     Lenient(&'static str),
     /// Bytes, a form or nothing.
     NotJson,
@@ -72,7 +75,7 @@ impl AcceptedParameters {
             "/shares/leave" => ("", Lenient("file_id path owner group"), false),
             "/lock" => ("", Lenient("file_id path owner ttl_ms depth"), false),
             "/locks/break" => ("", Lenient("file_id path owner"), false),
-            // The token identifies the lock, so the name of its file adds nothing.
+            // The token alone identifies the lock, so fields that name its file can safely be ignored.
             "/renew" | "/unlock" => ("", Lenient("file_id path owner ttl_ms depth expires_at"), false),
             "/ticket" => ("", Lenient("file_id path owner version"), false),
             // The form of a link's page is posted to the URL of that page.

@@ -73,13 +73,13 @@ impl ApiRoute {
         Self { method_override: true, ..self }
     }
 
-    /// Refuses the parameters and headers that the call would ignore, if it can change data.
+    /// Makes the route refuse a write request with significant parameters or headers that its handler would ignore.
     pub(super) fn guarded(self) -> Self {
         let accepted = Some(AcceptedParameters::for_route(self.path));
         if !self.method_override {
             return Self { accepted, ..self };
         }
-        // The guard has to see the overriding method.
+        // Attach the guard to the handler, so that it runs after `X-HTTP-Method-Override` has replaced the method.
         let guard = middleware::from_fn(move |request: Request, next: Next| guard(accepted, request, next));
         Self { handler: self.handler.layer(guard), ..self }
     }

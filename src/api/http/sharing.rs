@@ -114,7 +114,7 @@ pub(crate) async fn unshare(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The receiver's side of `unshare`.
+/// Lets the recipient of a share give it up.
 pub(crate) async fn leave(
     KeyedCaller(caller): KeyedCaller,
     Json(body): Json<LeaveShareRequest>,

@@ -47,7 +47,8 @@ pub(crate) use extents::extents;
 use metadata::{TusMetadata, target};
 use verified::VerifiedTusBody;
 
-/// Marks an upload that has all its bytes but is not a file, and whose offset is therefore one too low.
+/// The response header for an upload that has all its bytes but is not yet committed as a file. Its offset is reported
+/// as one byte less than its length, so that tus clients do not consider it finished.
 const UNCOMMITTED: &str = "ringmaster-uncommitted";
 const TUS_EXTENSIONS: &str = "creation,creation-with-upload,creation-defer-length,expiration,termination";
 
@@ -101,8 +102,8 @@ pub(crate) async fn create(caller: Caller, request: Request) -> HttpResult<Respo
     let mut response = StatusCode::CREATED.into_response();
     let has_data = has_upload_type(&parts.headers);
     let is_empty = number(&parts.headers, LENGTH)? == Some(0);
-    // A retry may find that the upload has these bytes already. If it lacks others, the client continues from its
-    // offset.
+    // If this request is a retry, the upload may already contain its data. If the upload is still incomplete, the
+    // response gives the offset from which the client continues.
     match &started.open {
         Some(open) if open.offset() == 0 && (has_data || awaits_commit(open)) => {
             let received = receive(&caller, (open, 0, 0), None, (body, &parts.headers)).await?;

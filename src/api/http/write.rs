@@ -58,7 +58,8 @@ async fn receive(node: SharedNode, request: Request, endpoint: WriteEndpoint) ->
         Ok(read) => read,
         Err(error) => return refuse(error, body, &parts.headers),
     };
-    // With `replace=true`, only a condition makes the target a new file.
+    // With `replace=true`, the target is `New` only if a conditional header requires the file to be absent. An existing
+    // file is then a failed precondition.
     let expects_absent =
         matches!(store_request.target, StoreTarget::New(_)) && parse_query::<WriteModeQuery>(&parts.uri)?.replace;
     let stored = if body::is_multipart(&parts.headers) {

@@ -84,7 +84,8 @@ async fn decide(node: &SharedNode, parts: &Parts) -> ApiResult<RoutingDecision> 
         && node.settings.write_routing == WriteRouting::Redirect
         && expects_continue(&parts.headers)
         && PROXY_HEADERS.iter().all(|name| !parts.headers.contains_key(*name));
-    // A ticket refers to a session, and an access key has none.
+    // A redirect is authorized by a ticket, a signed URL parameter that is tied to a login session. An access key has
+    // no session, so its requests are never redirected.
     if caller.uses_access_key() || (requested != Some(WriteRouting::Redirect) && !may_redirect) {
         return Ok(RoutingDecision::Local(caller));
     }
@@ -109,8 +110,9 @@ fn ticket_query(query: &str, nonce: u128, digests: &RequestDigests) -> String {
     query.finish()
 }
 
-/// The idempotency key and the digests of a routed request. A ticket carries the digests of the request that it was
-/// made for, and serves as the key if that request had none, so that it has one effect however often it is used.
+/// Returns a request's idempotency key and body digests. After a redirect, the signed query supplies the digests of the
+/// original request. If there is no idempotency key, one is derived from the ticket, so that reusing the ticket does
+/// not repeat the write.
 pub(super) fn key_and_digests(parts: &Parts) -> ApiResult<(Option<String>, RequestDigests)> {
     let (key, mut digests) = (idempotency_key(&parts.headers)?, RequestDigests::of(&parts.headers)?);
     let query = parts.uri.query().unwrap_or("");

@@ -25,7 +25,8 @@ impl FromRequestParts<ApiState> for FileServerCaller {
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
         match parts.extensions.get::<AuthenticatedPeer>() {
             Some(AuthenticatedPeer { identity: MemberIdentity::FileServer(uuid), key, .. }) => {
-                // A file server from a release without generations sends no stamp, and is accepted.
+                // Reject a file server from the wrong disaster recovery generation. A release that predates generations
+                // sends no such header, and is accepted.
                 let stamp = GenerationStamp::read(|name| parts.headers.get(name).map(|value| value.as_bytes()));
                 if let Some(stamp) = stamp.map_err(ApiError::invalid)? {
                     node.check_generation(stamp)?;
@@ -72,7 +73,7 @@ fn machine(parts: &Parts) -> Result<String, ApiError> {
     name.map(str::to_owned).ok_or_else(|| ApiError::invalid(format!("{MACHINE_NAME_RULE}: correct server.machine")))
 }
 
-/// The path that a file server sends. It is only displayed, so a malformed one is left out.
+/// The path of its data directory that a file server sends. It is only displayed, so a malformed one is ignored.
 fn disk(parts: &Parts) -> Option<String> {
     let path = str::from_utf8(parts.headers.get(DISK_HEADER)?.as_bytes()).ok()?;
     ((1..=MAX_DISK_BYTES).contains(&path.len()) && !path.contains(char::is_control)).then(|| path.to_owned())

@@ -63,7 +63,8 @@ pub(crate) fn router(node: SharedNode) -> Router {
         .layer(middleware::map_response_with_state(node, add_generation_headers))
 }
 
-/// File servers ignore responses from another generation than their own, and adopt a newer one.
+/// Adds the node's generation, a counter that each disaster recovery raises, to a response. File servers adopt a newer
+/// generation, and otherwise ignore responses from a generation other than their own.
 async fn add_generation_headers(State(node): State<SharedNode>, mut response: Response) -> Response {
     for (name, value) in node.stamp().headers() {
         response.headers_mut().insert(name, HeaderValue::try_from(value).expect("a stamp is visible ASCII"));

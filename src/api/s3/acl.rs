@@ -20,7 +20,8 @@ use ringmaster_domain::terms::VersionChange;
 pub(super) async fn from_headers(session: &S3Session, headers: &HeaderMap) -> S3Result<Option<Acl>> {
     let requested = requested(session, headers).await?;
     let bucket = session.bucket()?;
-    // A user who writes through a share owns nothing, so ending the share ends all access.
+    // The writer can own the object only if a policy or an ACL admitted the request. An object written through a share
+    // belongs to the bucket's owner, so that ending the share ends all of the writer's access.
     let writer = session.guest().unwrap_or(bucket.owner_id);
     let acl = iam::new_object_acl(requested, writer, bucket.owner_id, bucket.settings.ownership);
     acl.as_ref().map_or(Ok(()), |acl| check(acl, bucket))?;
@@ -54,8 +55,8 @@ pub(super) async fn put_bucket(
     let to = replacement(session, &headers, input.access_control_policy, bucket.owner_id, &bucket).await?;
     let is_unchanged = to == bucket.settings.acl;
     let changed = settings::change(session, &input.bucket, BucketChange::Acl { to }).await;
-    // Confirming the current ACL publishes the name if it can. Programs also do so with keys that may not change
-    // settings.
+    // An unchanged ACL is still committed, because that makes the bucket's name reachable by other users where
+    // possible. A failure is then ignored, because programs also resend the ACL with keys that may not change settings.
     if !is_unchanged {
         changed?;
     }
@@ -81,7 +82,8 @@ pub(super) async fn put_object(
     let current = attributes.and_then(|attributes| attributes.acl_in(bucket.file_id));
     let owner = current.map_or(bucket.owner_id, |acl| acl.owner);
     let acl = replacement(session, &headers, input.access_control_policy, owner, bucket).await?;
-    // An ACL from another bucket has no effect here, but would have again if the object were moved back.
+    // Also overwrite an ACL that was set in another bucket. It has no effect here, but would apply again if the object
+    // were moved back.
     if acl.is_some() || attributes.is_some_and(|attributes| attributes.acl.is_some()) {
         versions::change(session, &input.bucket, &input.key, version, VersionChange::Acl { acl }).await?;
     }

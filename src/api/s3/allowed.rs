@@ -1,8 +1,8 @@
 //! The operations that are implemented, and the parameters and headers that each one acts on. [`others`] decides
 //! whether the rest of a request is ignored or refused.
 //!
-//! s3s routes a request with an unknown sub-resource to the plain operation of its method, so `DELETE key?annotation`
-//! would delete the object, and it skips unknown headers.
+//! This check is needed because the s3s library ignores unknown headers and sub-resources. For example, it would treat
+//! `DELETE key?annotation` as a plain `DELETE`, and delete the object.
 
 mod others;
 
@@ -19,7 +19,8 @@ use super::version_ids;
 /// Headers that every operation acts on.
 const COMMON: NamePatterns =
     &["x-amz-content-sha256", "x-amz-date", "x-amz-decoded-content-length", "x-amz-expected-bucket-owner"];
-/// `check_checksums` narrows the prefix down to the algorithms that are verified.
+/// The checksum headers. The prefix matches any algorithm; `check_checksums` later refuses those that cannot be
+/// verified.
 const CHECKSUMS: NamePatterns = &["x-amz-checksum-", "x-amz-sdk-checksum-algorithm", "x-amz-trailer"];
 const ACL: NamePatterns = &[
     "x-amz-acl",
@@ -221,8 +222,8 @@ fn check_checksums(headers: &HeaderMap) -> S3Result<()> {
     }
 }
 
-/// The storage classes whose guarantees the only storage here meets. Archive classes would change how an object is
-/// read.
+/// The accepted storage classes. All are stored in the same way, which meets their guarantees. Archive classes are
+/// refused, because they would change how an object is read.
 const STORAGE_CLASSES: [&str; 6] =
     ["STANDARD", "STANDARD_IA", "ONEZONE_IA", "REDUCED_REDUNDANCY", "INTELLIGENT_TIERING", "GLACIER_IR"];
 

@@ -29,7 +29,8 @@ pub(super) async fn create(session: &S3Session, request: S3Request<CreateBucketI
     if requested.acl.is_some() && requested.ownership == Some(Ownership::BucketOwnerEnforced) {
         return Err(s3_error!(InvalidBucketAclWithObjectOwnership, "BucketOwnerEnforced allows only the private ACL"));
     }
-    // A client that deletes expects to get its space back.
+    // Depending on the configuration, the bucket keeps no trash or old versions, because S3 clients expect a deletion
+    // to free space.
     let no_retention = matches!(session.settings.retention, BucketRetention::None);
     match session.caller.create_bucket(bucket.clone(), no_retention, requested.changes()).await {
         Ok(()) => {}

@@ -26,8 +26,9 @@ async fn find(session: &S3Session, name: &str) -> S3Result<Stat> {
     if stat.content.is_some() { Err(names::no_bucket()) } else { Ok(stat) }
 }
 
-/// Fails if the bucket no longer exists. Another user may see only a folder in it, and that user's permit checks the
-/// bucket in every read and commit.
+/// Fails if the bucket no longer exists. Only the owner's requests are checked here. Another user may have access to
+/// just one folder in the bucket, and that user's authorization, which is repeated in every read and commit, already
+/// checks the bucket.
 pub(super) async fn check_exists(session: &S3Session, name: &str) -> S3Result<()> {
     if session.requester() != Some(session.bucket()?.owner_id) {
         return Ok(());

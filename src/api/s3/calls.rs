@@ -34,7 +34,8 @@ macro_rules! calls {
     };
 }
 
-/// Fills in the descriptive fields of an input, whose headers were withheld from s3s.
+/// Fills in an input's content type, user metadata and tags. Their headers were hidden from the s3s parser, which
+/// rejects some valid values.
 macro_rules! described {
     ($request:ident) => {{
         let mut request = $request;
@@ -45,7 +46,8 @@ macro_rules! described {
     }};
 }
 
-/// Fills in the real bucket name of a copy's source.
+/// Restores the bucket name of a copy's source. A name that s3s would reject was replaced by a placeholder before
+/// parsing.
 macro_rules! with_source {
     ($request:expr) => {{
         let mut request = $request;

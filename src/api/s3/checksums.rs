@@ -29,7 +29,7 @@ fn claimed(input: &CompleteMultipartUploadInput) -> S3Result<Option<&String>> {
     }
 }
 
-/// Compares the checksums that the list gives for a part with the one that the part was stored with.
+/// Compares a part's checksums in the completion request with the checksum that was stored when the part was uploaded.
 fn check_listed(listed: &CompletedPart, stored: &Part) -> S3Result<()> {
     let claims = [
         (ChecksumKind::Crc32, &listed.checksum_crc32),

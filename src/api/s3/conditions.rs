@@ -14,7 +14,8 @@ const ETAG_HEADERS: [(&str, bool); 4] = [
     ("x-amz-copy-source-if-match", false),
     ("x-amz-copy-source-if-none-match", true),
 ];
-/// The headers with a date, and whether an invalid one is ignored, as the RFC demands. s3s refuses the others.
+/// The headers with a date, and whether an invalid date is ignored, as the RFC demands. Otherwise it is passed on to
+/// s3s, which refuses the request.
 const DATE_HEADERS: [(&str, bool); 4] = [
     ("if-modified-since", true),
     ("if-unmodified-since", true),
@@ -30,7 +31,8 @@ pub(super) fn normalize(method: &Method, headers: &mut HeaderMap) {
             continue;
         }
         let list = lines.join(",");
-        // SDKs send an empty header for an option that is not set. Only a write is stopped by an empty If-Match.
+        // SDKs send an empty header for an option that is not set, so it is removed. The exception is an empty
+        // `If-Match` on a write, which is kept and makes the write fail.
         let is_unset = list.is_empty() && (weak || method.is_safe());
         let value = HeaderValue::from_str(&candidates(&list, weak)).unwrap_or(HeaderValue::from_static("\"\""));
         if is_unset {
@@ -60,7 +62,8 @@ pub(super) fn of_destination(headers: &HeaderMap) -> S3Result<(Option<ETagCondit
     Ok((parse("if-match")?, parse("if-none-match")?))
 }
 
-/// The tags of a list that an object could have. Like Amazon, this accepts tags without quotes.
+/// Reduces a list of ETags to those that could match an object, joined as one quoted value, or to `*`. Like Amazon,
+/// this accepts tags without quotes.
 fn candidates(mut list: &str, weak: bool) -> String {
     let mut tags = Vec::new();
     loop {

@@ -210,9 +210,11 @@ impl CopyObjectRequest {
             };
             let inherited = self.inherited_tags(&content);
             let writer = session.inheriting(&self.source.session, &inherited).await?;
-            // Tags can change without a new version, so under a policy the commit stores those that were authorised.
+            // The source's tags can change without a new version. If a bucket policy applies, pass the tags that were
+            // just authorised to the commit, so that it does not copy newer ones.
             let has_policy = session.bucket()?.settings.has_policy || self.source.session.bucket()?.settings.has_policy;
-            // If nothing was decided by looking at the source, the commit copies whichever version is current.
+            // Require the source version that was just read only if a check or the response depends on it. Otherwise
+            // the commit copies whichever version is current.
             let is_pinned =
                 has_policy || self.source.is_conditional() || self.algorithm.is_some() || source_version.is_some();
             let one_of = vec![Etag { file_id: found.file_id, version: content.version }];

@@ -53,7 +53,8 @@ pub(super) async fn delete(session: &S3Session, request: S3Request<DeleteObjectI
     })
 }
 
-/// Accepts a forced deletion only where a plain one has the same result.
+/// Accepts MinIO's forced deletion, which removes all versions of a key and everything below it, only where a plain
+/// deletion has the same result.
 async fn check_forced(session: &S3Session, input: &DeleteObjectInput) -> S3Result<()> {
     let refusal = || {
         s3_error!(
@@ -158,7 +159,7 @@ impl DeleteObjectRequest<'_> {
         Err(kept_changing())
     }
 
-    /// A folder object has only the null version, and leaves no delete marker.
+    /// Deletes a folder object, whose key ends in a slash. It has only the null version, and leaves no delete marker.
     async fn folder(&self, session: &S3Session, object: &ObjectPath) -> S3Result<()> {
         if matches!(self.version, Some(VersionId::Of(_))) {
             return Ok(());
@@ -172,8 +173,8 @@ impl DeleteObjectRequest<'_> {
             }
             match session.caller.delete_folder(session.at(&object.path), modified_at, self.bypass_governance).await {
                 Err(error) if error.code == Code::VersionConflict => {}
-                // Amazon would add a marker, and clients abandon a recursive deletion at its first error. The folder
-                // stays.
+                // If object lock protects the folder, keep it but report success. Amazon would succeed by adding a
+                // delete marker, and clients abandon a recursive deletion at its first error.
                 Err(error) if error.code == Code::Forbidden && self.version.is_none() => {
                     let is_locked = folders::has_object_lock(session, object).await;
                     return if is_locked { Ok(()) } else { Err(to_s3(error, S3ResourceKind::Object)) };

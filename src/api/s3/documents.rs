@@ -1,4 +1,5 @@
-//! Reads the request bodies that are documents, after the gate has admitted their request.
+//! Reads the request bodies that are documents (XML, or a bucket policy), after the access checks in the `gate` module
+//! have admitted the request.
 //!
 //! s3s skips CDATA sections, stray text and many unknown elements, which can turn a lifecycle rule for one prefix into
 //! a rule for the whole bucket. So it never sees a client's XML: that is parsed by [`crate::xml`], checked against
@@ -141,7 +142,8 @@ fn write_start(node: Node<'_, '_>, name: &str, output: &mut String) -> S3Result<
         if (name, attribute.name()) == ("Grantee", "type") {
             output.extend([" xsi:type=\"", &*escaped(attribute.value()), "\""]);
         } else if attribute.namespace().is_none() {
-            // `<Filter Prefix="tmp/"/>` must not select everything.
+            // Refuse the attribute. If it were ignored, `<Filter Prefix="tmp/"/>` would be an empty filter and select
+            // every object.
             return Err(s3_error!(MalformedXML, "the element {name} has an attribute: use a child element instead"));
         }
     }

@@ -29,10 +29,10 @@ const MAX_ANONYMOUS_DOCUMENT: u64 = 1280 << 10;
 /// The permission that an operation requires.
 #[derive(Clone, Copy)]
 enum RequiredPermission {
-    /// A signature. The operation addresses no existing bucket.
+    /// Any valid signature suffices, because the operation addresses no existing bucket.
     Account,
     Bucket(Action),
-    /// The action on an object, and the action if the request names a version.
+    /// A policy action on an object. The second action applies instead of the first if the request names a version.
     Object(Action, Action),
     /// Like `Object`, but a policy's conditions can refer to the body, so the request is authorised after the body is
     /// parsed.
@@ -141,7 +141,8 @@ impl S3Access for S3AccessGate {
                 let (headers, operation) = (self.admit(request).await?, request.s3_op().name());
                 if self.has_two_passes || documents::is_expected(operation) {
                     self.state.admitted.get_or_init(|| AdmittedOperation { operation: operation.to_owned(), headers });
-                    // Only an error stops s3s here. The response of a first pass is discarded.
+                    // Returning an error is the only way to stop s3s after the first pass. That pass's response is
+                    // discarded, so the client never sees the error.
                     return Err(s3_error!(InternalError, "the body has not been checked"));
                 }
                 headers
@@ -251,14 +252,15 @@ impl S3AccessGate {
             (_, S3Path::Bucket { bucket }) => (bucket, None),
             (_, S3Path::Object { bucket, key }) => (bucket, Some(&**key)),
         };
-        // A handler of settings may answer from the resolved bucket alone, so that must be current. Other handlers read
-        // again.
+        // A handler for bucket settings may respond from this lookup alone, so the lookup must be up to date. Other
+        // handlers read the state again, so a stale result is acceptable for them.
         let is_setting = matches!(required, RequiredPermission::Bucket(action) if !action.name().starts_with("List"));
         let owner = session.resolve_bucket(name, attributes.clone(), is_setting).await?.owner_id;
         attributes.check_owner(EXPECTED_OWNER, owner)?;
         let query = url::form_urlencoded::parse(attributes.uri.query().unwrap_or_default().as_bytes());
         let version = query.into_iter().find(|(name, _)| name == "versionId").map(|(_, id)| id.into_owned());
-        // Reads accept any parameter, but buckets and uploads have no versions.
+        // Reads may carry parameters that they do not use. Ignore `versionId` for buckets and uploads, which have no
+        // versions.
         let has_versions = !matches!(
             required,
             RequiredPermission::Bucket(_) | RequiredPermission::Object(Action::ListMultipartUploadParts, _)

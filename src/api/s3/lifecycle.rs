@@ -34,7 +34,8 @@ pub(super) async fn put(
     })
 }
 
-/// Terraform polls a new configuration until it has this header.
+/// The value of `x-amz-transition-default-minimum-object-size`. Transitions are not supported, but Terraform polls a
+/// new configuration until the response has this header.
 fn transition_minimum(varies: bool) -> TransitionDefaultMinimumObjectSize {
     TransitionDefaultMinimumObjectSize::from_static(match varies {
         true => TransitionDefaultMinimumObjectSize::VARIES_BY_STORAGE_CLASS,

@@ -12,7 +12,7 @@ use ringmaster_domain::iam::Action;
 use ringmaster_domain::response::{ContentStat, Stat};
 use ringmaster_domain::rows::VersionId;
 
-/// The longest page whose objects are authorised one by one.
+/// The maximum page size when access to each object's metadata must be authorised separately.
 const MAX_AUTHORISED: i32 = 50;
 
 /// An object of a page, with its key, and its version in a listing of versions.
@@ -47,7 +47,8 @@ impl ListedMetadata {
         Ok(Self { end_tag, elements: try_join_all(described).await? })
     }
 
-    /// Completes the response. Its text is escaped, so every tag in it is markup.
+    /// Inserts each object's metadata into the XML response. Searching for the end tag is safe, because keys and other
+    /// text in the document are escaped.
     pub(super) fn apply(&self, document: &[u8]) -> Option<Bytes> {
         let mut rest = std::str::from_utf8(document).ok()?;
         let mut completed = String::new();
@@ -60,7 +61,8 @@ impl ListedMetadata {
     }
 }
 
-/// The permission to list an object does not include its metadata or its tags.
+/// Returns the XML for an object's metadata and tags. Each is authorised separately, because the permission to list
+/// objects includes neither.
 async fn describe(session: &S3Session, (key, version, stat): ListedObjectRef<'_>) -> S3Result<String> {
     let mut output = String::new();
     let Some(content) = &stat.content else { return Ok(output) };

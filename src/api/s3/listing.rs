@@ -182,7 +182,8 @@ async fn page_v2(
 pub(super) struct VersionOrder(Vec<bool>);
 
 impl VersionOrder {
-    /// Reorders the document, or returns `None` if it has no marker. Its text is escaped, so every tag in it is markup.
+    /// Interleaves the delete markers and versions in the XML response. Returns `None` unless it has both. Searching
+    /// for tags is safe, because keys and other text in the document are escaped.
     pub(super) fn apply(&self, document: &[u8]) -> Option<Bytes> {
         let text = std::str::from_utf8(document).ok()?;
         let span = |name: &str| {
@@ -296,7 +297,8 @@ pub(super) async fn multipart_uploads(
     let (prefix, delimiter) = (input.prefix.as_deref().unwrap_or_default(), input.delimiter.as_deref());
     let key_marker = input.key_marker.as_deref().unwrap_or_default();
     let id_marker = input.upload_id_marker.as_deref().filter(|marker| !marker.is_empty());
-    // A common prefix is one row without an upload id, so a page that ends on it continues behind all of its keys.
+    // A common prefix is one row without an upload id. If a page ends with it, the next page therefore starts after all
+    // keys with that prefix.
     let mut rows = BTreeMap::new();
     for (key, stat) in &found {
         let Some(rest) = key.strip_prefix(prefix) else { continue };

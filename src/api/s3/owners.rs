@@ -60,7 +60,7 @@ impl<'a> ObjectOwners<'a> {
         self.named(of_object(self.bucket, stat))
     }
 
-    /// The initiator of an upload is not recorded apart from its owner.
+    /// Returns an upload's owner and initiator. They are the same, because no separate initiator is stored.
     pub(super) fn upload(&self, upload: &Upload) -> (Owner, Initiator) {
         let owner = self.named(of_upload(upload));
         let initiator = Initiator { display_name: owner.display_name.clone(), id: owner.id.clone() };

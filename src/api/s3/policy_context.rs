@@ -12,8 +12,8 @@ use ringmaster_domain::iam::{Action, ConditionContext};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// The keys of the connection, the headers and the query. The caller adds the version id, and the keys that come from
-/// the signature or the body.
+/// Collects the condition keys that come from the connection, the headers and the query. The caller adds the version
+/// id, and the keys that come from the signature or the body.
 ///
 /// A header or parameter that has no effect on `action` is left out, because a client could add it just to meet a
 /// condition. `allowed` has already removed such headers from a write.
@@ -26,7 +26,8 @@ pub(super) fn context(
     now: WallTime,
 ) -> ConditionContext {
     let mut context = ConditionContext::default();
-    // An empty value is not a valid address, so a condition on an unknown source counts against the request.
+    // An unknown source is recorded as an empty value. That is not a valid address, so a condition on the address is
+    // decided against the request.
     context.add("aws:SourceIp", &source.map(|address| address.to_canonical().to_string()).unwrap_or_default());
     context.add("aws:SecureTransport", if secure { "true" } else { "false" });
     for (name, value) in headers {
@@ -68,13 +69,15 @@ fn add_header(context: &mut ConditionContext, name: &str, value: &str, now: Wall
                 add_retain_until(context, &until, now);
             }
         }
-        // One source has many spellings, and a `Deny` must match them all.
+        // A client can write the same source with or without percent-encoding, a leading slash and a query. Normalize
+        // it, so that a `Deny` statement matches every form.
         "x-amz-copy-source" => {
             let source = percent_decode_str(value.split('?').next().unwrap_or_default()).decode_utf8_lossy();
             context.add("s3:x-amz-copy-source", source.strip_prefix('/').unwrap_or(&source));
         }
         "if-match" => context.add("s3:if-match", value),
-        // A policy requires this header to forbid overwrites. Amazon accepts only `*`, and no other value prevents one.
+        // Policies require this header in order to forbid overwrites. Only `*` prevents an overwrite, and Amazon
+        // accepts no other value, so only `*` counts.
         "if-none-match" if value == "*" => context.add("s3:if-none-match", value),
         _ if name.starts_with("x-amz-") => context.add(&format!("s3:{name}"), value),
         _ => {}

@@ -44,14 +44,15 @@ pub(super) struct PreparedS3Request {
 /// The parts of a request that bypass s3s.
 #[derive(Clone)]
 pub(super) struct WithheldRequestParts {
-    /// All headers, including those that s3s sees. The gate removes those that a write ignores.
+    /// All headers, including those that s3s sees. `S3AccessGate` later removes those that a write ignores.
     pub(super) headers: Arc<HeaderMap>,
     pub(super) signing: SignatureKind,
     trailers: Option<TrailingHeaders>,
     source_bucket: Option<SourceBucket>,
 }
 
-/// The bucket of a copy's source, where its name breaks Amazon's rules, which s3s enforces.
+/// The real bucket name of a copy's source, if it breaks Amazon's naming rules. s3s enforces those rules, so it is
+/// given a placeholder.
 #[derive(Clone)]
 struct SourceBucket(String);
 
@@ -115,8 +116,8 @@ pub(super) fn restore_source(extensions: &http::Extensions, source: &mut CopySou
     }
 }
 
-/// SDKs send an empty header for an option that is not set. Without its source, though, a copy would be an empty
-/// upload.
+/// Removes the empty headers that SDKs send for options that are not set. An empty `x-amz-copy-source` is kept, because
+/// removing it would turn a copy into the upload of an empty object.
 fn remove_unset(headers: &mut HeaderMap) {
     let is_option = |name: &str| {
         name == RANGE.as_str() || (name.starts_with("x-amz-") && name != COPY_SOURCE && !is_metadata(name))
@@ -143,7 +144,8 @@ fn set_length(headers: &mut HeaderMap) -> S3Result<()> {
     Ok(())
 }
 
-/// Takes the `response-*` parameters out of the query, and those of a presigned URL that have served their purpose.
+/// Removes the `response-*` parameters from the query, and returns them as headers. From a presigned URL it also
+/// removes the signature, and the parameters that have been converted to headers.
 fn split_query(uri: &Uri) -> S3Result<(Uri, HeaderMap)> {
     let mut overrides = HeaderMap::new();
     let Some(query) = uri.query() else { return Ok((uri.clone(), overrides)) };

@@ -84,7 +84,8 @@ async fn handle(State(endpoint): State<Arc<S3Endpoint>>, request: Request) -> Re
             return (cors::preflight(cross_origin, &endpoint.node, bucket, origins).await, HeaderMap::new());
         }
         let result = endpoint.handle(head, body, &info).await;
-        // A form names its access key only in its body.
+        // The CORS rules are looked up with the access key. This happens after the request is handled, because a form
+        // upload has its key only in the body.
         match cross_origin {
             Some(cors_request) => {
                 (result, cors_request.response_headers(&endpoint.node, info.access_key.get(), bucket, origins).await)
@@ -106,8 +107,8 @@ async fn handle(State(endpoint): State<Arc<S3Endpoint>>, request: Request) -> Re
     let labels = RequestLabels { door: "s3", call: context.operation().to_owned() };
     endpoint.node.count_request(labels, response.status().as_u16(), started.elapsed());
     let headers = response.headers_mut();
-    // The client got no `100 Continue`, because it was refused or its body is empty. It may send the body anyway, and
-    // botocore mistakes the next response on the connection for this one.
+    // Close the connection if the client got no `100 Continue`, because it was refused or its body is empty. It may
+    // send the body anyway, and botocore mistakes the next response on the connection for this one.
     if awaits_continue && !info.body_began.load(Ordering::Relaxed) {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
@@ -123,7 +124,8 @@ impl S3Endpoint {
         let S3RequestInfo { target, context, .. } = info;
         let body_began = info.body_began.clone();
         let is_empty = http_body::Body::is_end_stream(&body);
-        // A refused client may still be sending, and would see its connection break before it reads the error.
+        // Drain the body if the request is refused. A client that is still sending would otherwise see its connection
+        // break before it reads the error.
         let body =
             DrainOnDropBody::new(body, &head.headers).inspect_ok(move |_| body_began.store(true, Ordering::Relaxed));
         let body = Body::from_stream(body);
@@ -151,7 +153,8 @@ impl S3Endpoint {
             SignatureKind::V4(_) => None,
             _ => signed::carrier(&mut head.headers, self.node.clock.wall_ms())?,
         };
-        // s3s needs the length of the body, and only knows that of an empty one without a header.
+        // s3s needs the body's length. Without a `Content-Length` header it knows the length only of `Body::empty`, so
+        // an empty body must not be passed as a stream.
         let body = match is_empty {
             true => s3s::Body::empty(),
             false => {
@@ -228,12 +231,14 @@ impl S3Endpoint {
         let gate = S3AccessGate::new(session.clone(), has_two_passes);
         let service = || {
             let mut service = self.service(session.clone());
-            // s3s consults the gate only if it has a source of keys, although the request has no signature any more.
+            // s3s calls the access hook only if an authentication provider is set. The signature has already been
+            // verified and removed, so a dummy key suffices.
             service.set_auth(S3SigningKey::carrier());
             service.set_access(gate.clone());
             service
         };
-        // s3s has no hook between the gate and its XML parser, where a document must be read.
+        // An XML body must be checked after the access check but before s3s parses it, and s3s has no hook there. So a
+        // first pass without the body runs only the access check.
         if has_two_passes {
             let (mut head, mut body) = request.into_parts();
             let refusal = call(service(), http::Request::from_parts(head.clone(), s3s::Body::empty())).await?;

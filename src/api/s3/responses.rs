@@ -31,7 +31,8 @@ pub(super) fn finish(mut response: s3s::HttpResponse, context: &S3RequestContext
     let rewritten = response.body().bytes().and_then(|document| {
         if is_error {
             context.read_code(&document);
-            // The missing bucket or key of a copy may be its source's.
+            // Errors of a copy name no bucket or key, because they may concern the source rather than the destination
+            // in the URL.
             let is_copy = matches!(context.operation(), "CopyObject" | "UploadPartCopy");
             let subject = if is_copy { S3RequestSubject::default() } else { context.subject() };
             complete_error(std::str::from_utf8(&document).ok()?, &subject, context.id()).map(bytes::Bytes::from)
@@ -59,7 +60,7 @@ fn complete_error(document: &str, subject: &S3RequestSubject, request_id: &str) 
         ("Message", Some(default_message(code))),
         ("BucketName", subject.bucket.as_deref()),
         ("Key", subject.key.as_deref().filter(|key| key.chars().all(is_allowed))),
-        // Clients sign again for this region.
+        // After an error about the region, clients retry with a signature for the region named here.
         ("Region", Some(REGION).filter(|_| start.contains(super::signed::WRONG_REGION))),
         ("RequestId", Some(request_id)),
     ];

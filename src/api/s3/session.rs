@@ -1,4 +1,6 @@
-//! The state of one S3 request that its handler works with: the caller, and what the caller has been authorised for.
+//! The state of one S3 request that its handler works with: the caller, the bucket, and the *permit*, which records the
+//! actions that have been authorised. A request that only a bucket policy or an ACL admits is *delegated*: it runs as
+//! the bucket's owner.
 
 use std::sync::{Arc, OnceLock};
 
@@ -133,8 +135,9 @@ impl S3Session {
         Ok(source)
     }
 
-    /// Whether one command can read the source and write the destination. A command runs as one user under the permit
-    /// of its destination, so the requester's own rights must cover both ends.
+    /// Whether a copy can be made by a single command that shares the source's data. A command runs as one user and
+    /// carries only the destination's permit, so the requester's own rights must cover both the source and the
+    /// destination.
     pub(super) fn can_link(&self, source: &Self) -> bool {
         let is_plain = |from: &ResolvedBucketRequest| {
             from.requester == Some(from.bucket.owner_id) || !from.bucket.settings.has_policy
@@ -202,7 +205,8 @@ impl S3Session {
 
     async fn require(&self, action: Action) -> S3Result<()> {
         let permit = self.permit()?;
-        // Only the owner of a bucket without a policy has no context.
+        // A permit lacks a condition context only if the requester owns the bucket and it has no policy. No further
+        // check is needed then.
         if permit.context.is_none() {
             return Ok(());
         }
@@ -252,8 +256,8 @@ impl S3Session {
         self.respond(handler.await)
     }
 
-    /// Runs a handler under the request deadline. Each wait has its own timeout, but their sum must not exceed a
-    /// client's.
+    /// Runs a handler under the request deadline. Each wait has its own timeout, but their sum must not exceed the
+    /// client's timeout.
     pub(super) async fn with_deadline<T>(
         &self,
         handler: impl Future<Output = S3Result<T>> + Send,
@@ -266,7 +270,8 @@ impl S3Session {
     }
 }
 
-/// The actions of deleting an object or one of its versions. Only a version can be under governance.
+/// The policy actions needed to delete an object or one of its versions. Bypassing governance-mode retention matters
+/// only when a specific version is deleted.
 pub(super) fn deletion_actions(attributes: &S3RequestAttributes, has_version: bool) -> Vec<Action> {
     match has_version {
         false => vec![Action::DeleteObject],

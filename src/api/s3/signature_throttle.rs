@@ -1,5 +1,5 @@
-//! Throttles attempts to guess imported secrets. Each signature check is recorded before the client can learn its
-//! result.
+//! Throttles attempts to guess the secrets of imported access keys, which users choose and which may be weak. Each
+//! signature check is recorded before the client can learn its result.
 
 use s3s::{HttpResponse, S3ErrorCode, S3Result};
 

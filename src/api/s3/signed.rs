@@ -132,7 +132,8 @@ pub(super) fn signer(head: &mut Parts) -> S3Result<Option<(SignatureKind, String
     if location == SignatureLocation::QueryPairs {
         hoist(&query, &mut head.headers)?;
     }
-    // s3s would look for the signature in the body. The content type may have come from the query.
+    // Refuse a form that is also signed in a header or the URL, because s3s would look for the signature in the body
+    // instead. This is checked after `hoist`, which may have set the content type from the query.
     if has_form(head) {
         return Err(s3_error!(NotImplemented, "a form is signed by its fields: remove the other signature"));
     }

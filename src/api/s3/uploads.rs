@@ -51,7 +51,8 @@ pub(super) fn header<'a>(upload: &'a Upload, name: &str) -> Option<&'a str> {
     Some(&found.value)
 }
 
-/// When the upload began. That is stored in cluster time only; its expiry, stored in both clocks, gives the offset.
+/// The wall-clock time when the upload began. The start is stored only in the cluster's logical time. The expiry is
+/// stored in both clocks, which gives the offset between them.
 pub(super) fn initiated(upload: &Upload) -> WallTime {
     WallTime(upload.wall_expires_at.0.saturating_sub(upload.expires_at.0.saturating_sub(upload.since.0)))
 }
@@ -61,7 +62,8 @@ fn destination<'a>(session: &S3Session, upload: &'a Upload) -> Option<&'a FilePa
     let (UploadPurpose::Write { at, .. }, Ok(bucket)) = (&upload.purpose, session.bucket()) else { return None };
     let is_in_tree = match &at.owner {
         Some(owner) => *owner == bucket.owner,
-        // The upload is in its own user's tree. Everybody but a grantee acts as the bucket's owner.
+        // Without an explicit owner, the path is in the tree of the user that the request runs as. That is the bucket's
+        // owner, unless the requester has access through a share.
         None => session.guest().is_some() || session.requester().is_none_or(|user| user == bucket.owner_id),
     };
     (is_in_tree && upload.parts.is_some()).then_some(&at.path)

@@ -28,8 +28,8 @@ use ringmaster_domain::rows::FolderMetadata;
 use ringmaster_domain::terms::{Etag, Precondition, ReplaceConditions};
 use ringmaster_protocol::problem::Code;
 
-/// After a body that took this long, the bucket is looked up again: the commit would recreate one that has been
-/// deleted. Faster requests are spared the extra read.
+/// If receiving a body takes this long, the bucket is looked up again before the commit, which would otherwise recreate
+/// a bucket that was deleted meanwhile. Faster requests skip the extra read.
 const SLOW_BODY: Duration = Duration::from_millis(500);
 
 /// An object to be stored.
@@ -72,7 +72,8 @@ pub(super) async fn put(session: &S3Session, request: S3Request<PutObjectInput>)
     Ok(output)
 }
 
-/// Adds the ACL, the object lock and the origin that a write asks for.
+/// Adds the attributes that a write's headers request: the ACL, the object lock, and the original date and ETag of an
+/// imported version.
 pub(super) async fn protection(
     session: &S3Session,
     headers: &HeaderMap,
@@ -100,7 +101,7 @@ pub(super) async fn store(session: &S3Session, bucket: &str, object: &ObjectPath
     let (body, verification) = VerifyingBody::upload(new.body, new.claims, new.trailers);
     let metadata = describe(media_type(new.content_type), new.attributes, &verification);
     let request = StoreRequest { target, length, digest: None };
-    // Both are needed before the first byte is read.
+    // The bucket check and the write's admission must both succeed before the body is read, so they run concurrently.
     let (found, admitted) = tokio::join!(check_exists(session, bucket), session.caller.admit(request));
     found?;
     let is_deleted = AtomicBool::new(false);

@@ -12,7 +12,7 @@ use ringmaster_platform::fs;
 /// The format of a folder of index-only backups. A folder of full backups names no format.
 const INDEX_ONLY_FORMAT: u32 = 2;
 
-/// The cluster is named in every index too, so that a change of this file is noticed.
+/// The contents of `backup.json`. Every index names the cluster too, so a damaged or replaced file is noticed.
 #[derive(Serialize, Deserialize)]
 struct BackupFolderLabel {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,7 +40,8 @@ impl BackupFolder {
         self.claim_for(head, true)
     }
 
-    /// The kinds do not share a folder, so that frequent index-only backups never displace the full ones.
+    /// Reserves the folder for one kind of backup. Full and index-only backups never share a folder, so that pruning
+    /// after frequent index-only backups cannot remove the full ones.
     fn claim_for(&self, head: &BackupIndexHeader, index_only: bool) -> anyhow::Result<()> {
         let (path, root) = (self.label_path(), self.root.display());
         if fs::exists(&path) {
@@ -49,8 +50,8 @@ impl BackupFolder {
             ensure!(self.is_index_only()? == index_only, "{root} holds {kind} backups: use one folder for each kind");
             return Ok(());
         }
-        // Without its label, the folder could be taken for another cluster's or kind, whose pruning would remove its
-        // backups.
+        // `backup.json` is missing. If the folder has backups, it must not be claimed for another cluster or another
+        // kind of backup, because pruning would then remove them.
         if let Some(newest) = self.list()?.pop() {
             let is_same = !index_only && BackupIndex::open(&newest)?.head.cluster_id == head.cluster_id;
             ensure!(is_same, "{root} holds backups but no backup.json: restore that file, or use another folder");

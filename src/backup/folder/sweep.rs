@@ -31,9 +31,9 @@ impl BackupFolder {
     /// Keeps the newest `keep` indexes and the newest `keep` complete ones, and removes the others with all
     /// unreferenced blobs. An index that was renamed or copied here by hand is kept and not counted.
     ///
-    /// If only age counted, a file server that is down for a week would cost the last complete backup. If only complete
-    /// indexes counted, one permanently lost file would prevent all removal. Blob ids are processed in several rounds
-    /// to bound memory.
+    /// An index is complete if all its blobs are in the folder. If only the newest indexes were kept, a file server
+    /// outage of a week could displace the last complete backup. If only complete indexes were counted, one permanently
+    /// lost file would prevent all removal. Blob ids are processed in several rounds to bound memory.
     ///
     /// # Errors
     /// If the folder has a reader, or an index to keep is damaged. Nothing more is removed then.

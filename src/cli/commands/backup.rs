@@ -55,7 +55,8 @@ pub(crate) struct BackupArgs {
     hold: Duration,
 }
 
-/// Hold durations that a cluster accepts. A hold is renewed after each third of its duration.
+/// Hold durations that a cluster accepts. A hold keeps the cluster from erasing deleted data while the backup runs. It
+/// is renewed after each third of its duration.
 const HOLD_TTL_RANGE: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
 
 fn parse_hold(text: &str) -> Result<Duration, String> {
@@ -75,9 +76,10 @@ struct BackupReport {
     fetched_bytes: u64,
     /// Number of files and old versions whose data is unavailable.
     missing_files: u64,
-    /// Number of missing files that lack only written-off data, and so need no `--allow-missing`.
+    /// Number of missing files that lack only data which an admin has written off as lost. They need no
+    /// `--allow-missing`.
     written_off_files: u64,
-    /// The first `MAX_NAMED` missing files, with the reasons.
+    /// The first `MAX_LISTED_FAULTS` missing files, with the reasons.
     missing: Vec<BackupFileFault>,
     swept: Option<BackupSweepStats>,
     index_only: bool,

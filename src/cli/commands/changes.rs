@@ -49,7 +49,7 @@ pub(super) async fn run(args: ChangesArgs, session: &CliSession) -> Result<(), C
             (error, _) => error,
         })?;
         let is_last = !args.follow && !page.more;
-        // A program needs every cursor, because the last one that it has saved expires.
+        // With `--json`, empty pages are printed too: cursors expire, so a program must keep saving the newest one.
         if is_last || cursor.is_none() || !page.changes.is_empty() || session.out.json {
             session.out.result(&page, describe);
         }

@@ -89,7 +89,7 @@ pub(super) async fn run(command: ClusterCommand, session: &CliSession) -> Result
     let done = match command {
         ClusterCommand::Status => {
             let cluster = directory.cluster().await?;
-            // A node of an earlier release has no such route.
+            // Ignore an error, because a node of an earlier release has no health endpoint.
             let health = if session.out.json { None } else { directory.health().await.ok() };
             let health = health.as_ref().map(super::health::describe).unwrap_or_default();
             session.out.result(&cluster, |cluster| describe(cluster) + &health);

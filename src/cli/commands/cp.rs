@@ -63,7 +63,8 @@ pub(super) async fn run(args: CpArgs, session: &CliSession) -> Result<(), CliErr
     tally.result()
 }
 
-/// Copies one argument. Errors below a directory go to `tally`, and break if the cluster is unavailable.
+/// Copies one source argument. Errors for entries below a directory are counted in `tally`. Returns `Break` if such an
+/// error shows that the cluster is unavailable.
 async fn copy_source(
     session: &CliSession,
     directory: &DirectoryClient,

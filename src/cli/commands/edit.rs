@@ -15,7 +15,7 @@ use ringmaster_protocol::api::{EntryInfo, EntryKindName, FileSelector};
 
 /// How long the lock survives if this process dies without releasing it.
 const LOCK_TTL: Duration = Duration::from_secs(5 * 60);
-/// The editor if neither `VISUAL` nor `DEFAULT_EDITOR` is set.
+/// The editor to run if neither `VISUAL` nor `EDITOR` is set.
 const DEFAULT_EDITOR: &str = "vi";
 
 /// Edit a file in your editor, holding a lock on it

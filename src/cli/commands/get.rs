@@ -92,7 +92,7 @@ impl DownloadedFile {
 /// A remote file and its local destination.
 struct DownloadItem {
     stat: EntryInfo,
-    /// Only with `--preserve`.
+    /// The stored POSIX attributes. Set only with `--preserve`.
     posix: Option<PosixInfo>,
     remote: RemotePath,
     slot: DownloadSlot,
@@ -238,7 +238,8 @@ async fn existing_copy(local: &Path, content: &ContentIdentity) -> Result<Option
     Ok((same_size && has_digest(local, sha256.clone()).await?).then(|| DownloadedFile::new(local, content.clone())))
 }
 
-/// Explains the failed download of a new file, if a concurrent download has taken its name in another spelling.
+/// Replaces the error of a refused download with a name collision error if `local` has appeared meanwhile. This happens
+/// when two remote names differ only in a way that the local file system ignores, such as case.
 pub(super) async fn explain_collision(error: CliError, local: &Path) -> CliError {
     if error.exit == CliExitCode::Refused && exists(local).await { collision(local) } else { error }
 }

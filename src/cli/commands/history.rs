@@ -59,7 +59,7 @@ fn describe(page: &VersionList, is_first: bool) -> String {
             version.made_by.clone(),
             match version.kept_until.as_deref() {
                 None => "(current)",
-                // The bucket has versioning.
+                // The year 9999 means no expiry, which is the case in a bucket with versioning.
                 Some(date) if date.starts_with("9999-") => "-",
                 Some(date) => date,
             }

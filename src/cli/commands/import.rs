@@ -26,7 +26,8 @@ use ringmaster_protocol::keys::{CreateKeyRequest, CreateKeyResponse, KeyRequest}
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sharing::SharePermission;
 
-/// The lifetime of the command's own access key, and so the longest run.
+/// The lifetime of the access key that the command creates for writing to this cluster. It limits the duration of one
+/// run.
 const KEY_TTL: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 const TERMINAL_REFRESH: Duration = Duration::from_millis(200);
 const LOG_REFRESH: Duration = Duration::from_secs(5);
@@ -150,7 +151,8 @@ fn by_path(path: String) -> FileSelector {
     FileSelector { path: Some(path), ..FileSelector::default() }
 }
 
-/// The folder with the journals of one source and one account. It is locked while the command runs.
+/// The folder with the journals of one source and one account. A journal records the versions and settings that have
+/// been imported into one bucket. The folder is locked while the command runs.
 struct ImportStateDir {
     folder: PathBuf,
     _lock: File,
@@ -161,7 +163,8 @@ impl ImportStateDir {
         let default = env_var("XDG_STATE_HOME").or_else(|| Some(env_var("HOME")? + "/.local/state"));
         let base = args.state_dir.clone().or(default.map(|state| Path::new(&state).join("ringmaster/import")));
         let base = base.ok_or_else(|| CliError::usage("the home directory is unknown").hint("use --state-dir"))?;
-        // This identifies the account through any node, and after a restore.
+        // The owner id and the creation time of the root directory identify the account, whichever node responds, and
+        // also after a restore.
         let root = node.stat(&by_path("/".to_owned())).await?;
         let digest = sha256(format!("{} {} {}", args.source, root.owner_id, root.created_at)).to_string();
         let folder = base.join(&digest[..16]);
@@ -245,7 +248,7 @@ async fn import_all(
     let (shared, mut left, mut bytes, mut failure) = (shared_paths(node).await?, 0, 0, None);
     let owner = node.stat(&by_path("/".to_owned())).await?.owner;
     let usage = node.usage().await?;
-    // In a real run, the server enforces the quota.
+    // Only `--check` compares the size with the quota. In a real run, the server enforces it.
     let free =
         if options.check && usage.max_bytes > 0 { usage.max_bytes.saturating_sub(usage.bytes) } else { u64::MAX };
     for (index, bucket) in buckets.iter().enumerate() {

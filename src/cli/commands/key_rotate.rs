@@ -84,7 +84,7 @@ async fn rotate_and_wait(session: &CliSession) -> Result<(), CliError> {
     while change.under_way {
         tokio::time::sleep(POLL_INTERVAL).await;
         let current = directory.secret_change().await.map_err(with_hint)?;
-        // Report only waits that last for two polls.
+        // Print the conditions that the rotation waits for only once two consecutive polls have returned them.
         if current.waits_for == change.waits_for && current.waits_for != reported && !session.out.json {
             reported.clone_from(&current.waits_for);
             reported.iter().for_each(|condition| Output::note(format_args!("waiting for {condition}")));

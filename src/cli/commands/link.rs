@@ -35,7 +35,8 @@ const USAGE_HINT: &str = "use `ringmaster link REMOTE`, `ringmaster link --list`
        ringmaster link --revoke <URL|ID>")]
 pub(crate) struct LinkArgs {
     /// File or directory to link to
-    // This is a verb if `operand` follows. Clap subcommands would capture paths such as `list`.
+    // If `operand` follows, this argument is a verb such as `create`. The verbs are not clap subcommands, because a
+    // path named `list` would then be parsed as one.
     #[arg(value_name = "REMOTE", required_unless_present_any = ["list", "revoke"])]
     first: Option<String>,
     /// The argument of a verb

@@ -63,7 +63,8 @@ async fn move_source(
         }
     };
     let mut to = target.path_for(&from)?;
-    // A path from the server always has an owner, and the user's own path may have none.
+    // A path that the server returns always names its owner, whereas users may omit their own name. Drop the
+    // destination's owner in that case, so that the comparison below succeeds.
     if from.owner.is_none() && to.owner.is_some() && to.owner == Some(stat_of(directory, source).await?.owner) {
         to.owner = None;
     }

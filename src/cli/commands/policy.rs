@@ -77,7 +77,7 @@ impl FromStr for PolicyAssignment {
         let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, for example copies=3")?;
         let number = || value.parse::<u32>().map_err(|_| format!("{value:?} is not a number"));
         let number_u64 = || value.parse::<u64>().map_err(|_| format!("{value:?} is not a number"));
-        // A plain number may have a sign, which a size may not.
+        // Try a plain number first, because it may have a leading `+`, which `parse_size` rejects.
         let size = || number_u64().or_else(|_| parse_size(value));
         let time = || match name.strip_suffix("_ms") {
             Some(_) => value.parse::<u64>().map_err(|_| format!("{value:?} is not a number of milliseconds")),

@@ -44,7 +44,8 @@ pub(crate) struct PutArgs {
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Destination in the cluster; / for your root directory
-    // Clap assigns a lone argument to this field, so `destination` checks both fields.
+    // If only one argument is given, clap assigns it to this field and leaves `files` empty. `destination` reports that
+    // case as a missing destination.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     remote: String,
     /// Upload directories and their contents, skipping links and special files; with --update, only files that differ

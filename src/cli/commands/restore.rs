@@ -111,7 +111,8 @@ struct RestoreReport {
     keys: u64,
     /// Access keys that were skipped because they are encrypted under another cluster's secret.
     left_out_keys: Vec<SkippedAccessKey>,
-    /// The contents of files and versions, including the tree nodes of patched files.
+    /// Number of contents. A content is the stored data of a file version. A file that was modified in place has a tree
+    /// of contents, whose inner nodes count too.
     contents: u64,
     /// Number of contents that this run sent.
     sent: u64,
@@ -119,9 +120,9 @@ struct RestoreReport {
     bytes: Option<u64>,
     /// Number of files and old versions that were skipped because the backup lacks their data.
     left_out: u64,
-    /// The first `MAX_NAMED` skipped files, with the reasons.
+    /// The first `MAX_LISTED_FAULTS` skipped files, with the reasons.
     left_out_files: Vec<BackupFileFault>,
-    /// The first `MAX_NAMED` files that were restored at an older version.
+    /// The first `MAX_LISTED_FAULTS` files that were restored at an older version.
     reverted_files: Vec<BackupFileFault>,
 }
 
@@ -359,7 +360,8 @@ fn report_earlier_restore(
             keys,
             groups,
         } = received;
-        // The cluster counts the rows of buckets among the retention rules. None of them is ever left out.
+        // The cluster's count of retention rules includes the rows of bucket settings. A restore never skips those
+        // rows, so their number in the backup can be subtracted.
         let (retentions, bucket_rows) = (retentions.saturating_sub(counts.bucket_rows), counts.bucket_rows);
         counts = BackupRowCounts {
             entries,

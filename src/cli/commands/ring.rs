@@ -207,8 +207,8 @@ pub(super) fn overview(ring: &RingInfo, replication: &ReplicationResponse) -> St
     describe(ring) + "\n" + &summary(replication) + &at_risk(&replication.at_risk)
 }
 
-/// The disks under their machines, if any process has several. These share a URL, so the main table does not tell them
-/// apart.
+/// Renders a table of the disks, grouped by machine, if any file server process has several disks. The disks of one
+/// process share a URL, so the main table does not distinguish them.
 fn disks(status: &RingStatus) -> String {
     let servers = &status.ring.servers;
     if servers.iter().map(|server| &server.url).collect::<BTreeSet<_>>().len() == servers.len() {

@@ -83,7 +83,7 @@ fn parse_host(text: &str) -> Result<Host, String> {
     host.ok_or_else(|| "expected an IP address or a host name, without a scheme or port".to_owned())
 }
 
-/// Without a scheme, it is an HTTPS URL, and the port may be omitted.
+/// Parses the value of `--join`. The scheme defaults to HTTPS, and a bare host also gets the default port.
 fn parse_join(text: &str) -> Result<Url, String> {
     let url = match parse_host(text) {
         Ok(host) => format!("https://{host}:{DEFAULT_PORT}"),

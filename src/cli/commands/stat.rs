@@ -101,7 +101,7 @@ const fn kind(kind: InodeKindName) -> &'static str {
 fn attributes(posix: &PosixInfo) -> [(&'static str, Option<String>); 7] {
     let time = |nanos: i64| jiff::Timestamp::from_nanosecond(nanos.into()).ok().map(|time| format!("{time:.9}"));
     let is_device = matches!(posix.kind, InodeKindName::CharDevice | InodeKindName::BlockDevice);
-    // Linux's 32-bit encoding.
+    // Split the device number according to Linux's 32-bit encoding.
     let (major, minor) = ((posix.rdev >> 8) & 0xfff, (posix.rdev & 0xff) | ((posix.rdev >> 12) & 0xf_ff00));
     [
         ("mode", posix.mode.map(|mode| format!("{mode:04o}"))),

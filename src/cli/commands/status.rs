@@ -13,7 +13,8 @@ use ringmaster_protocol::api::{ClusterResponse, NodeInfo, NodeRole, NodeSpaceLev
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 use ringmaster_protocol::safe_mode::SafeModeResponse;
 
-/// Timeout for each detail request. Some need a leader, and the verdict must not wait for an election.
+/// Timeout for each request that follows the health request. Some need a leader, and the health report must not wait
+/// for an election.
 const DETAIL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum rows per table, so that a large cluster still fits on a screen.
 const MAX_ROWS: usize = 10;
@@ -28,7 +29,7 @@ const MAX_ROWS: usize = 10;
 #[derive(Debug, clap::Args)]
 pub(crate) struct StatusArgs {}
 
-/// A detail is `None` if the cluster did not report it in time.
+/// The output of `status`. An optional field is `None` if its request failed or timed out.
 #[derive(Serialize)]
 struct StatusOutput {
     #[serde(flatten)]

@@ -77,7 +77,7 @@ pub(super) fn member(config: &DirectoryConfig) -> ClusterMember {
     ClusterMember { id: config.node.node_id(), url, peer }
 }
 
-/// A certificate for `identity` that trusts every key of the ring.
+/// Issues TLS credentials for `identity`. They trust the CA of each cluster secret in `ring`.
 pub(super) fn credentials(ring: &KeyRing, identity: MemberIdentity) -> anyhow::Result<MemberCredentials> {
     let credentials =
         MemberCredentials::issued(&CertificateAuthority::new(ring.first())?, identity, &SharedClock::system())?;
@@ -108,7 +108,8 @@ pub(super) async fn file_servers(
     Ok(surveyed.collect())
 }
 
-/// The readable data directories of the file server whose configuration lies beside the node's.
+/// Returns the UUID and the generation stamp of each readable data directory of the file server whose configuration is
+/// in the same folder as the node's.
 pub(super) fn local_file_servers(config: &Path) -> Vec<(ringmaster_domain::ServerUuid, GenerationStamp)> {
     let path = config.with_file_name("fileserver.toml");
     let config = FileServerConfig::load(&path, ringmaster_config::environment_of(ProcessRole::FileServer), &[]);

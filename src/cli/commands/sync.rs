@@ -123,7 +123,7 @@ pub(super) async fn run(args: SyncArgs, session: &CliSession) -> Result<(), CliE
     }
     if args.preserve {
         let mode = if target_exists { None } else { paths.from.root_mode(&directory).await? };
-        // The user may name TO through a link.
+        // TO may be a symbolic link to a directory. Appending `.` follows the link.
         let root = if let SyncLocation::Local(folder) = &paths.to {
             SyncLocation::Local(folder.join("."))
         } else {
@@ -231,7 +231,7 @@ struct SyncRun<'a> {
 }
 
 impl SyncRun<'_> {
-    /// A reason not to overwrite the local file of a pair.
+    /// Returns the error that forbids overwriting the local file of a pair, if there is one.
     fn overwrite_veto(&self, pair: &SyncPair) -> Option<CliError> {
         if pair.is_respelled && !self.args.delete {
             let error = CliError::refused(format!(
@@ -358,7 +358,8 @@ impl SyncRun<'_> {
         Ok(())
     }
 
-    /// A local directory is writable until the run ends, even if its mode does not change.
+    /// Sets a directory's mode, if one is given. In either case a local directory is made writable, and gets its final
+    /// mode when the run ends.
     async fn set_directory_mode(&self, side: &SyncLocation, mode: Option<u32>) -> Result<(), CliError> {
         match (side, mode) {
             _ if self.args.dry_run => Ok(()),

@@ -172,7 +172,8 @@ async fn empty(
     }
     let mut removed = 0;
     loop {
-        // Each request is a separate operation, so a retry does not remove entries that were trashed later.
+        // Each request has its own idempotency key, so retrying one does not remove entries that were trashed after its
+        // first attempt.
         let emptied = directory.empty_trash(file_id).await?;
         removed += emptied.removed;
         if !emptied.more {

@@ -40,7 +40,8 @@ mod server {
     use ringmaster_protocol::key_ring::KeyRing;
     use ringmaster_trust::CertificateAuthority;
 
-    /// Long enough to upgrade every machine before the first one is started.
+    /// Lifetime of a file server's join token. It is long enough to upgrade every machine before the first one is
+    /// started.
     const TOKEN_DAYS: u64 = 7;
 
     #[derive(Default, Serialize)]

@@ -116,7 +116,8 @@ async fn print_code(code: &OneTimeCodeResponse, directory: &DirectoryClient, ses
     }
 }
 
-/// The start of a command line for a user who has no login yet. It cannot fail, because it follows a completed change.
+/// Returns `ringmaster --url` with this cluster's URL, for a user who has no login yet. If the URL cannot be fetched, a
+/// placeholder is used: the caller's change has already succeeded and must not be reported as failed.
 pub(super) async fn command_for_others(directory: &DirectoryClient) -> String {
     let url = directory.public_url().await;
     format!("ringmaster --url {}", url.map_or_else(|_| "URL".to_owned(), |url| url.origin().ascii_serialization()))

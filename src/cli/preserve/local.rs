@@ -55,7 +55,8 @@ pub(crate) fn set_mode(path: &Path, mode: u32) -> Result<(), CliError> {
         let setgid = if found.is_dir() { found.mode() & SET_GROUP_ID } else { 0 };
         let permissions = Permissions::from_mode(mode & MODE_BITS | setgid);
         match open(path) {
-            // The owner lacks read permission. A link would fail with a different error.
+            // The owner cannot open the file without read permission, so set the mode by path. The path is not a
+            // symbolic link, because opening one fails with a different error.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => fs::set_permissions(path, permissions),
             opened => opened?.set_permissions(permissions),
         }
@@ -72,8 +73,8 @@ fn open(path: &Path) -> io::Result<File> {
     File::options().read(true).custom_flags(flags(OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY)).open(path)
 }
 
-/// The directories that get their modes when a download ends. Until then their owner can write to them, and other
-/// users, who could swap an entry for a link, gain no such right.
+/// The directories whose final modes are set when a download ends. Until then, each is writable by its owner. Other
+/// users gain no write permission early, because they could replace an entry with a symbolic link.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryModes(Mutex<BTreeMap<PathBuf, u32>>);
 

@@ -19,7 +19,7 @@ pub(super) fn mode_of(posix: Option<PosixInfo>) -> Option<u32> {
     Some(posix?.mode? & MODE_BITS)
 }
 
-/// Without attributes, a link or a special file counts as a regular file.
+/// Returns the file type of a stored entry. If `posix` is `None`, a link or a special file counts as a regular file.
 pub(super) fn kind_of(stat: &EntryInfo, posix: Option<PosixInfo>) -> LocalFileKind {
     match posix.map(|posix| posix.kind) {
         _ if stat.kind == api::EntryKindName::Directory => LocalFileKind::Directory,

@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use super::ReplacementPermissions;
 
 const ACCESS_LIST: &str = "system.posix_acl_access";
-/// `XATTR_SIZE_MAX`.
+/// Linux's size limit for the value of an extended attribute (`XATTR_SIZE_MAX`).
 const MAX_ATTRIBUTE: usize = 64 * 1024;
 
 /// Copies the ACL of `old` to `file`. If `old` has none, removes the one that `file` inherited from its directory,

@@ -1,4 +1,5 @@
-//! The blob calls over HTTP. Each call mints its own capability.
+//! The calls to file servers over HTTP. Each call creates its own *capability*, a token that authorizes one operation
+//! on one server.
 
 mod batches;
 mod position;
@@ -36,8 +37,8 @@ use ringmaster_trust::{ConnectionPool, ExpectedPeer, HttpRequest, MemberClients,
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, ClusterId, CopyId, ServerId};
 
-/// For calls that carry no file data. It ends before Linux repeats a lost SYN, so one lost packet fails the call. A
-/// longer one would delay every write that checks its copy on a machine that has just died.
+/// The connect timeout of calls that carry no file data. It expires before Linux resends a lost SYN, so one lost packet
+/// fails the call. A longer timeout would delay every write that checks its copy on a machine that has just failed.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a call that transfers no blob data, and for each chunk of a transfer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -127,7 +128,8 @@ impl HttpBlobs {
         Self { stamp: Some(Arc::new(stamp)), ..self }
     }
 
-    /// The original generation needs no headers.
+    /// The headers that name the caller's generation. There are none if the cluster has never been through a disaster
+    /// recovery.
     fn generation_headers(&self) -> impl Iterator<Item = (&'static str, String)> {
         let stamp = self.stamp.as_ref().map(|stamp| stamp());
         stamp.filter(|stamp| !stamp.generation.is_original()).into_iter().flat_map(GenerationStamp::headers)
@@ -141,7 +143,8 @@ impl HttpBlobs {
         Self { puts: BatchQueues::for_puts(), gets: BatchQueues::for_reads_or_deletes(), background, ..self.clone() }
     }
 
-    /// As [`Self::in_background`], for the repair of last copies, for which file servers reserve time.
+    /// As [`Self::in_background`], for repairing extents that have only one copy left. While such calls run, a file
+    /// server throttles user traffic for half of the time, so that it cannot starve them.
     #[doc(hidden)]
     #[must_use]
     pub fn for_last_copies(&self) -> Self {

@@ -19,7 +19,7 @@ pub struct OidcClaims {
 pub(super) enum UserInfoClaims {
     /// A program presented the token. It may have requested fewer scopes than a browser login does.
     Unavailable,
-    /// The response; empty if there was no need or no endpoint to ask.
+    /// The UserInfo response. It is empty if no request was needed, or if the provider has no UserInfo endpoint.
     Complete(Map<String, Value>),
     Failed,
 }

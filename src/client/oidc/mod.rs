@@ -29,7 +29,7 @@ use cache::{RefreshPolicy, RefreshingCache};
 use ringmaster_platform::clock::SharedClock;
 use token::{ExpectedClaims, ProviderKeys};
 
-/// Includes reading the body.
+/// The timeout of a request to the provider, including the time to read the response body.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_RESPONSE_BYTES: usize = 256 * 1024;
 /// Refreshes cached data after an hour, and waits a few seconds after a failure.

@@ -23,7 +23,8 @@ const FILE_SERVER_IDENTITY: &str = "server.json";
 const LOCK: &str = "LOCK";
 const ROLE: &str = "directory";
 const FORMAT: u32 = 1;
-/// Written only once there is a [`RecoveryLineage`], so that an upgrade can be rolled back until the first recovery.
+/// The format of a `node.json` that records a disaster recovery ([`RecoveryLineage`]). Older releases cannot read it.
+/// It is written only when needed, so that an upgrade can be rolled back until the first recovery.
 const FORMAT_WITH_LINEAGE: u32 = 2;
 
 /// A directory node's data directory, locked for this process.
@@ -42,7 +43,8 @@ pub(crate) struct NodeIdentityStore {
 }
 
 impl NodeIdentityStore {
-    /// Also passes the cluster id and generation to the transport.
+    /// Creates the store, and passes the cluster id and the generation (the counter of disaster recoveries) to the
+    /// transport.
     pub(crate) fn new(identity: NodeIdentity, cluster: SharedClusterId, data_dir: NodeDataDir) -> Self {
         cluster.set(identity.cluster.as_ref().map(|formed| formed.id), identity.lineage.generation);
         Self { identity: Mutex::new(identity), cluster, data_dir }
@@ -101,7 +103,8 @@ pub(crate) struct NodeIdentity {
     pub removed: bool,
     /// The newest schema that this node has promised to understand. Older programs refuse the directory from then on.
     pub promised: Schema,
-    /// A position that this node had acknowledged, according to a peer, but no longer had: its disk was rolled back.
+    /// Set if this node's disk was rolled back. It holds the Raft vote and log index that the node had acknowledged,
+    /// according to a peer, but no longer had.
     pub lost_ack: Option<AckPosition>,
     pub lineage: RecoveryLineage,
 }

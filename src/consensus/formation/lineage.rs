@@ -1,4 +1,5 @@
-//! A node's record of its cluster's recoveries.
+//! A node's record of its cluster's disaster recoveries. Each recovery starts a new generation of the cluster, which
+//! excludes the nodes that did not take part.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,8 @@ pub(crate) const STAGING: &str = "recovery.tmp";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecoveryLineage {
     pub generation: Generation,
-    /// The newer or rival generation that this node has seen. If set, the node refuses to start.
+    /// A generation that this node has seen and that is newer than its own, or comes from a competing recovery. If set,
+    /// the node refuses to start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superseded_by: Option<Generation>,
     /// A recovery is committed, and has yet to move its log and state into place.

@@ -34,7 +34,8 @@ impl ConsensusNode {
         let members = membership(raft);
         let own = NodeAddresses { url: self.settings.url.clone(), peer: self.settings.peer_url.clone() };
         let Some(known) = members.get_node(&self.id().0).filter(|known| **known != own) else { return };
-        // A sole voter is about to elect itself, and no other node could make the change.
+        // If this node is the only voter, wait until it has elected itself, because no other node could make the
+        // change.
         if members.voter_ids().eq([self.id().0]) && !self.submissions.leads() {
             return;
         }

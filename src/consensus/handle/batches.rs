@@ -1,7 +1,8 @@
 //! Batches waiting proposals into log entries.
 //!
-//! There is no batching timer: proposals that arrive while entries are in flight form the next entry. A single proposal
-//! is sent immediately, and sixty share one append, one call to each follower and one write to the state.
+//! There is no batching timer: proposals that arrive while entries are in flight form the next entry. On an idle node,
+//! a proposal is therefore sent immediately. Under load, many proposals share one log append, one call to each follower
+//! and one write to the state.
 //!
 //! A single task creates the entries, so their timestamps are in order. Each entry names the leadership under which it
 //! was stamped, so that after an election openraft refuses it instead of appending a stale timestamp.
@@ -23,10 +24,12 @@ use super::submission::{ProposeOutcome, QueuedProposal};
 use ringmaster_domain::proposal::MAX_ROWS;
 use ringmaster_domain::{Fault, Schema, Store, StoreOverlay, WallTime};
 
-/// How long an entry in flight delays the next one. Overlapping entries are smaller, and each has a fixed cost on every
-/// node. An entry that takes longer than this is only waiting for a disk.
+/// How long the next entry waits for the entry in flight before it is sent anyway. Waiting yields fewer and larger
+/// entries, which saves work, because each entry has a fixed cost on every node. An entry that takes longer than this
+/// is only waiting for a disk.
 const OVERLAP_DELAY: Duration = Duration::from_millis(20);
-/// Maximum number of entries in flight. If the quorum is distant, they are spread over a round trip.
+/// Maximum number of entries in flight. If the round trip to a quorum is long, they are sent at even intervals over
+/// that time.
 const MAX_IN_FLIGHT: u32 = 4;
 /// Limits of a batch, in addition to `MAX_ROWS`. The first proposal is always accepted.
 const MAX_PROPOSALS: usize = 256;
@@ -53,8 +56,8 @@ impl ProposalBatch {
                 && self.bytes + next.proposal.len() <= MAX_BYTES)
     }
 
-    /// Tries the proposals on a corrupt state, and refuses those that need a damaged block. Once committed, they would
-    /// block all later entries. Blocks.
+    /// Applies the proposals to a temporary overlay of the corrupt state, and refuses those that need a damaged block.
+    /// Once committed, they would block all later entries. This function does blocking I/O.
     fn without_unreadable(self, node: &ConsensusNode) -> Self {
         let (db, schema) = (node.storage.state.db(), self.schema);
         let (view, index) = (db.view(), node.storage.log.last_index().map_or(0, |last| last + 1));
@@ -163,7 +166,7 @@ impl EntryPermits {
     }
 }
 
-/// Stamps and submits for as long as the node runs.
+/// Batches the queued proposals into timestamped entries and submits them to Raft, for as long as the node runs.
 pub(super) async fn submit_all(node: Arc<ConsensusNode>, raft: RaftNode, queue: mpsc::Receiver<QueuedProposal>) {
     let mut pending = PendingProposals { queue, first: None };
     // Each leadership has its own permits, because entries of an earlier one may stay in flight for a long time.
@@ -194,8 +197,9 @@ pub(super) async fn submit_all(node: Arc<ConsensusNode>, raft: RaftNode, queue: 
             continue;
         }
         node.gauges.batches.observe(proposals.len() as f64);
-        // Stamps of this node's earlier leaderships must not count. One that was never committed can be ahead of the
-        // cluster's time, and a jump to it would end the locks that another leader has just granted.
+        // The timestamp ignores those that this node assigned as leader in earlier terms. One that was never committed
+        // can be ahead of the cluster's time, and a jump to it would expire the locks that another leader has just
+        // granted.
         let at = leadership.time(node.environment.clock.monotonic());
         let wall = WallTime(node.environment.clock.agreed_ms());
         let mut bytes = proposals.iter().map(|submission| &submission.proposal[..]);

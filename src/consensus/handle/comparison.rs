@@ -1,4 +1,5 @@
-//! The mutable state of `replicas.rs`, `corruption.rs` and `rebuild.rs`.
+//! The mutable state of `replicas.rs`, `corruption.rs` and `rebuild.rs`. These modules compare this node's state
+//! database with those of the other nodes, and rebuild it from a snapshot if it is wrong.
 
 use std::collections::BTreeSet;
 
@@ -12,19 +13,23 @@ pub(super) const MAX_REBUILDS: u32 = 3;
 /// The state of the replica comparison, and of rebuilding this node's replica.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaComparison {
-    /// The generation of the state that `verdicts` and `rebuild` are about.
+    /// The number of the state database that `verdicts` and `rebuild` refer to. It changes when a snapshot replaces the
+    /// database.
     pub generation: u64,
     pub verdicts: ReplicaVerdicts,
     pub rebuild: RebuildProgress,
-    /// Why safe mode must be entered, until the cluster has committed that.
+    /// The reason for entering safe mode, in which no stored data is erased. It is kept until the cluster has committed
+    /// that change.
     pub alarm: Option<String>,
     /// Disagreements that this process has found.
     pub disagreements: u64,
-    /// The last full check that could not read this node's state.
+    /// The log index of the last full check (a scan of the whole state) that could not read this node's state.
     pub unreadable_at: Option<u64>,
-    /// How often the state of this process was outvoted or corrupt.
+    /// How often this process has found its state to be corrupt, or different from that of a quorum.
     pub rebuilds: u32,
-    /// The lineage of the state whose snapshot last broke invariants, and when that was.
+    /// The sender's state whose snapshot was last refused for breaking invariants, and the time of the refusal. The
+    /// state is identified by the `lineage` in the sender's report, which changes when the sender restarts or replaces
+    /// its state.
     pub refused: Option<(Option<u64>, Instant)>,
     /// When this node last proposed a full check.
     pub proposed_check: Option<Instant>,

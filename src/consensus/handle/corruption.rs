@@ -1,7 +1,8 @@
 //! Prevents a checksum error from spreading to other nodes.
 //!
-//! Both sides of a transfer verify the snapshot. A corrupt node sends none, and asks a sound member for one
-//! (`rebuild.rs`). Without such a member it turns safe mode on and keeps serving the rows that it can read.
+//! Both sides of a snapshot transfer verify the snapshot. A node whose state is corrupt sends none, and asks a member
+//! with an intact state for one (`rebuild.rs`). Without such a member it turns on safe mode, in which no stored data is
+//! erased, and keeps serving the rows that it can read.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -92,7 +93,8 @@ impl ConsensusNode {
         let Err(error) = verify(snapshot) else { return Ok(()) };
         if error.is::<DamagedStoreError>() {
             tracing::warn!("a snapshot of this node is not sent: {error:#}");
-            // The state may no longer use the damaged file.
+            // The live state may no longer use the damaged file, so a new snapshot may be intact. The fault is recorded
+            // against the state only if that one fails too.
             let retaken = {
                 let _writer = state.lock_writer(IoMode::Blocking);
                 ensure!(state.db().number() == db.number(), "the state was replaced");
@@ -113,7 +115,8 @@ impl ConsensusNode {
         let (state, dir) = (&self.storage.state, snapshot.snapshot.database());
         let verified = state.verify_checkpoint(&dir, &applied_record(snapshot));
         verified.inspect_err(|error| tracing::error!("the snapshot of node {from} was not installed: {error:#}"))?;
-        // With fewer than three voters, this state may be the only one that is independent of the sender's.
+        // With fewer than three voters, this node may hold the only state that is independent of the sender's. The
+        // snapshot's invariants are therefore checked before it replaces that state.
         let is_last_witness = snapshot.meta.last_membership.voter_ids().count() < 3
             && state.applied().schema >= Schema::SECOND
             && !state.db().needs_rebuild();
@@ -146,7 +149,8 @@ impl ConsensusNode {
 impl SnapshotGuard for ConsensusNode {
     fn may_send(self: Arc<Self>, to: PeerTarget, snapshot: RaftSnapshot) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(async move {
-            // Raft offers every new snapshot to a node that is down, and verifying one reads all of it.
+            // Check first that the receiver responds. Raft offers every new snapshot even to a node that is down, and
+            // verifying a snapshot reads all of it.
             self.environment.peers.call(&to, PeerCallKind::Hello, encode(&()), REACHABLE_TIMEOUT).await?;
             self.blocking(move |node| node.verify_outgoing(&snapshot)).await
         })

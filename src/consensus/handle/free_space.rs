@@ -7,7 +7,8 @@
 //! **A quorum decides.** One node with a small disk is no reason to refuse writes, because the others continue without
 //! it. The leader refuses while fewer than a quorum of the voters, itself included, are reachable and have free space.
 //!
-//! The reserve replaces a ballast file, and can be used without logging in to the machines.
+//! The reserve is an amount of disk space that is kept free. It serves the purpose of a ballast file (a large file to
+//! delete in an emergency), but needs no operator to log in to the machines.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,8 +16,8 @@ use super::super::hooks::ConsensusRarePath;
 use super::super::status::{FreeSpaceLevel, MemberStatus};
 use super::node::ConsensusNode;
 
-/// The default reserve is the disk's size divided by this, within the bounds below. On a large disk, the fraction would
-/// exceed weeks of growth.
+/// The default reserve is the disk's size divided by this, within the bounds below. Without the upper bound, a large
+/// disk would reserve more space than the data grows by in weeks.
 const RESERVE_DIVISOR: u64 = 20;
 const MIN_RESERVE: u64 = 1 << 30;
 const MAX_RESERVE: u64 = 16 << 30;
@@ -116,7 +117,8 @@ pub(super) fn log_change(node: &ConsensusNode, before: FreeSpaceLevel) -> FreeSp
 pub(super) fn is_full(members: &[MemberStatus]) -> bool {
     let voters = || members.iter().filter(|member| member.voter);
     let has_space = |member: &&MemberStatus| {
-        // A new leader has no reports from the other nodes yet.
+        // A member that has never reported is assumed to be reachable, because a new leader has no reports from the
+        // other nodes yet.
         member.room != FreeSpaceLevel::Full && (member.reachable || member.silent.is_none())
     };
     let full = voters().any(|member| member.room == FreeSpaceLevel::Full);

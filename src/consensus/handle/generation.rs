@@ -1,4 +1,5 @@
-//! Stops a node whose cluster was recovered without it.
+//! Stops a node whose cluster was recovered without it. Each disaster recovery raises the cluster's generation, so such
+//! a node has an outdated one.
 //!
 //! Calls between nodes of different generations are refused (`serve.rs`). A node also asks every peer that it knows, at
 //! its start and periodically, because the recovered cluster has no reason to call it.
@@ -45,7 +46,7 @@ async fn supersede(node: &Arc<ConsensusNode>, other: Generation, witness: &str) 
             Ok(NodeIdentity { lineage, ..identity.clone() })
         })
     };
-    // If it cannot be stored, the node meets the same witness again after its next start.
+    // If this cannot be stored, the node learns of the other generation again after its next start.
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
         tracing::warn!(%error, "cannot record that the cluster was recovered without this node");
     }
@@ -53,8 +54,9 @@ async fn supersede(node: &Arc<ConsensusNode>, other: Generation, witness: &str) 
     node.stopper.stop(format!("according to {witness}, {}", superseded_message(node.identity.generation(), other)));
 }
 
-/// Stops this node if `peer`, a node of the same cluster, is of a newer generation. A rival does not stop it: the file
-/// servers decide between rivals, so that a stray node cannot take down a working cluster.
+/// Stops this node if `peer`, a node of the same cluster, is of a newer generation. A generation from a competing
+/// recovery does not stop it: the file servers decide between those, so that a stray node cannot take down a working
+/// cluster.
 pub(super) async fn check_peer(node: &Arc<ConsensusNode>, peer: NodeId, theirs: Generation) {
     if theirs.relative_to(node.identity.generation()) == GenerationRelation::Newer {
         supersede(node, theirs, &format!("node {peer}")).await;

@@ -24,8 +24,8 @@ use ringmaster_domain::NodeId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_millis(900);
-/// A node with more unapplied committed entries reports that it is not ready, because reads would wait too long. This
-/// is an estimated second of applying.
+/// A node with more unapplied committed entries than this reports that it is not ready, because reads would wait too
+/// long. Applying this many takes an estimated second.
 const MAX_LAG: u64 = 10_000;
 /// A stalled incoming snapshot is discarded after this time. A sender that retries does so within seconds.
 const STALE_TRANSFER: Duration = Duration::from_secs(60);
@@ -289,7 +289,8 @@ impl NodeMaintenance {
             // This blocks: it may wait for a chunk to be synced, and delete files.
             let forget = move || {
                 let state = &storage.storage.state;
-                // A damaged state needs a snapshot of entries that it has applied.
+                // A snapshot that covers only applied entries is normally discarded, but it is kept if the state needs
+                // a rebuild.
                 storage
                     .storage
                     .receiver
@@ -318,15 +319,16 @@ impl NodeMaintenance {
     /// Purges the log entries that the last snapshot covers and that need not be retained.
     async fn purge(&self, node: &ConsensusNode, raft: &RaftNode, snapshot: Option<LogId>) {
         if node.storage.state.db().needs_rebuild() {
-            // The rebuild applies the entries after another node's snapshot again.
+            // Keep the log, because the rebuild installs another node's snapshot and then replays the entries that
+            // follow it.
             return;
         }
         let keep =
             if self.disk == FreeSpaceLevel::Ample { node.settings.tuning.keep_log } else { LogRetention::NOTHING };
         let expired = node.storage.log.last_expired(keep);
         if self.disk == FreeSpaceLevel::Ample && node.has_open_disagreement() {
-            // A follower that lacks purged entries gets the leader's snapshot, which may replace the last correct
-            // state.
+            // Keep the log while the nodes' states disagree. A follower that lacks purged entries would get the
+            // leader's snapshot, which might replace the last correct state.
             return;
         }
         let upto = expired.min(snapshot.map(|id| id.index));

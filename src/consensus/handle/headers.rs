@@ -1,4 +1,6 @@
-//! Keeps a client's headers out of the log, unless `apply` asks for one. That costs another proposal.
+//! Keeps a client's HTTP headers out of the Raft log unless a bucket policy tests them. A proposal is first sent
+//! without them. If the state machine needs a header, it rejects the proposal and names the header, and the proposal is
+//! sent again with it.
 
 use crate::status::ProposeError;
 use ringmaster_domain::{CommandResult, PolicyHeader, Proposal, Schema, decode_result};

@@ -1,7 +1,8 @@
 //! A leadership term: the leader stamps proposals with the cluster's time and puts them in the log (`batches.rs`).
 //!
-//! A leadership begins when the first entry of its term is applied. Only then are all timestamps of former leaders
-//! applied, from which cluster time continues. In a new cluster, the bootstrap command is applied first.
+//! A leadership begins when the first entry of its term is applied. Only then has the node applied the last timestamp
+//! of the former leaders, from which it continues the cluster's clock. In a new cluster, the bootstrap command is
+//! applied first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +33,7 @@ impl ConsensusNode {
     }
 }
 
-/// Begins and ends leaderships as elections go, and sets a new cluster up.
+/// Publishes the start and end of each leadership of this node, and initializes a new cluster.
 pub(super) async fn run(node: Arc<ConsensusNode>, raft: RaftNode) {
     let mut metrics = raft.metrics();
     loop {
@@ -79,7 +80,8 @@ async fn set_up(node: &Arc<ConsensusNode>, raft: &RaftNode, leader: LeaderId) ->
             let Some(first) = node.machine.bootstrap(&node.storage.state.db().view(), cluster, name)? else {
                 return Ok(None);
             };
-            // Every founding member has promised this schema, so the cluster serves no request at an older one.
+            // Every founding member has promised to support this schema. The bootstrap entry upgrades to it at once, so
+            // that the cluster serves no request at an older one.
             let schema = node.identity.get().promised;
             // The configured policy may use a schema that some founding member does not know.
             node.machine.admit(&first, schema)?;

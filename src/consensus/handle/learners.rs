@@ -40,7 +40,8 @@ fn due(node: &ConsensusNode, raft: &RaftNode) -> Vec<u64> {
 }
 
 impl ConsensusNode {
-    /// Covers a learner that was away when the third node joined.
+    /// Starts promoting the learners if their votes would make the cluster fault-tolerant. This is needed when a
+    /// learner was unreachable while the third node joined.
     pub(super) fn promote_due_learners(self: &Arc<Self>, raft: &RaftNode) {
         let Some(&node) = due(self, raft).first() else { return };
         if let Some(known) = membership(raft).get_node(&node) {
@@ -65,8 +66,9 @@ impl MembershipTask<'_> {
         {
             return Ok(());
         }
-        // An election may have interrupted an earlier attempt. Its node is then listed as a voter, but the cluster
-        // still needs a quorum of the old voters. Adding no id completes that change.
+        // An election may have interrupted an earlier promotion. The node is then listed as a voter, but the membership
+        // is still joint and also needs a quorum of the old voters. A change with an empty `ids` completes that
+        // promotion.
         self.change_voters("promoting the node to a voter", ChangeMembers::AddVoterIds(ids), true).await
     }
 
@@ -84,7 +86,8 @@ impl MembershipTask<'_> {
         let write = || async {
             let stored = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
             let current = stored.membership();
-            // An inherited joint membership only needs the second step, which also reports an invalid change.
+            // The first step appends the joint membership. It is skipped if the membership is already joint, or if the
+            // change is invalid, which the second step (`change_membership`) reports.
             if current.get_joint_config().len() == 1
                 && let Ok(goal) = change.clone().apply(current, retain)
                 && goal != *current

@@ -160,8 +160,8 @@ impl ConsensusNode {
         Ok(state)
     }
 
-    /// Completes a joint configuration that a former leader has left, or promotes the learners that are due. Called
-    /// periodically.
+    /// Completes a joint configuration that a former leader has left, or promotes the learners whose votes would make
+    /// the cluster fault-tolerant. Called periodically.
     pub(super) fn reconcile_membership(self: &Arc<Self>, raft: &RaftNode) {
         if !self.submissions.leads() || self.changes.is_running() {
             return;

@@ -154,9 +154,10 @@ impl ConsensusHandle {
         }
     }
 
-    /// Whether this node's state may count as evidence for deleting data. It may not while it is damaged, while it
-    /// disagrees with another node's and no quorum has decided for it, and after a snapshot was installed until a full
-    /// check has matched a node other than the sender, where there is one.
+    /// Whether this node's state may count as evidence for deleting data. It may not while it is damaged, or while it
+    /// disagrees with another node's state and no quorum has confirmed it. After a snapshot was installed, it may not
+    /// until a full check (a comparison of the nodes' whole states) has matched a node other than the sender, if there
+    /// is such a node.
     pub fn is_witness(&self) -> bool {
         self.node.is_witness()
     }
@@ -186,7 +187,8 @@ impl ConsensusHandle {
         matches!(self.node.leaders.leader(), LeaderStatus::Lost(_))
     }
 
-    /// Lists the nodes whose disks are below their reserve, if the cluster accepts only commands that free space.
+    /// While low disk space restricts the cluster to commands that free space, lists the nodes that have less free
+    /// space than their reserve. Otherwise returns `None`.
     pub fn full_nodes(&self) -> Option<String> {
         self.node.is_full().then(|| self.node.full_nodes())
     }
@@ -196,7 +198,8 @@ impl ConsensusHandle {
         self.node.gauges.status.subscribe()
     }
 
-    /// The last applied cluster time. The leader adds the time that has passed since.
+    /// The cluster time (the clock that leaders record in log entries) of the last applied entry. On the leader, the
+    /// time that has passed since then is added.
     pub fn cluster_time(&self) -> ClusterTime {
         self.node.cluster_time()
     }

@@ -62,7 +62,7 @@ pub(crate) struct NodeGauges {
     pub status: watch::Sender<ConsensusStatus>,
     /// The node has applied the entries that were committed when it started.
     pub recovered: AtomicBool,
-    /// This node is telling the cluster that it has moved.
+    /// This node is registering its changed addresses with the cluster.
     pub moving: AtomicBool,
     /// Bytes left on the disk, as last measured.
     pub disk_free: Arc<AtomicU64>,

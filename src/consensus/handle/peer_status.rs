@@ -34,13 +34,14 @@ pub(crate) struct PeerStatus {
     pub hears_no_majority: bool,
     /// The cluster time in milliseconds, if the node leads.
     pub cluster_time: Option<u64>,
-    /// If the node is or was the latest leader, the position up to which it counts itself towards the quorum.
+    /// If the node is or was the latest leader, its vote and the last log entry that it has synced and thus counts
+    /// towards the quorum. Peers record this to detect a later rollback of its disk.
     pub leads_up_to: Option<AckPosition>,
     /// The highest position that the caller has acknowledged to this node.
     pub you_acknowledged: Option<AckPosition>,
     /// This node has applied the caller's removal from the cluster.
     pub you_were_removed: bool,
-    /// The input for the comparison of replicas.
+    /// The hashes and health of the node's state, which the other nodes compare with their own.
     pub replica: ReplicaReport,
 }
 

@@ -13,8 +13,8 @@ use super::leaders::LeaderStatus;
 use super::node::ConsensusNode;
 use super::submission::ProposeOutcome;
 
-/// The largest encoded proposal. A file of ten thousand replicas would not need as much; it bounds what one entry can
-/// cost.
+/// The largest encoded proposal, which bounds the cost of one log entry. Even a proposal that lists ten thousand
+/// replicas of a file's data is smaller.
 pub(crate) const MAX_PROPOSAL_BYTES: usize = 1 << 20;
 
 /// The delay before retrying with a leader that refused a proposal, unless the leader status changes earlier.
@@ -76,7 +76,7 @@ impl ConsensusNode {
             };
             let reason = match outcome {
                 ProposeOutcome::Applied(response) => return Ok(response),
-                // An earlier attempt may be in the log.
+                // If an earlier attempt may be in the log, the outcome is unknown despite this refusal.
                 ProposeOutcome::Refused(text) => {
                     return Err(uncertain.map_or(ProposeError::Refused(text), ProposeError::OutcomeUnknown));
                 }

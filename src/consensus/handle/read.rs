@@ -1,8 +1,9 @@
 //! Linearizable reads on any node.
 //!
 //! A read needs a commit index that the leader reported after the read began, and a quorum must confirm that the leader
-//! still leads (ReadIndex, Raft dissertation 6.4). Reads that arrive during a round share the next one. A read never
-//! joins a round in progress, which may miss a write that was acknowledged before the read.
+//! still leads (ReadIndex, Raft dissertation 6.4). One such confirmation is called a round. Reads that arrive during a
+//! round share the next one. A read never joins a round in progress, which may miss a write that was acknowledged
+//! before the read.
 //!
 //! A lease would save the quorum's round trip, but **safety depends on not using one**: a leadership transfer overrides
 //! the lease of any leader (`transport/messages.rs`), and a node of release 0.2.0 or earlier forgets the lease when it

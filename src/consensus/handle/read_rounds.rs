@@ -1,4 +1,5 @@
-//! The queue of reads that wait for the leader's commit index.
+//! The queue of linearizable reads that wait for the leader's commit index. One request for that index, called a round,
+//! serves all reads that were waiting when it began.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

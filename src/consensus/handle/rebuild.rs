@@ -5,8 +5,8 @@
 //! files as Raft would and ends with a [`WireRebuildRequest`]. The receiver applies the later entries of its own log,
 //! and switches to the result.
 //!
-//! A node that is outvoted or corrupt keeps replicating and voting meanwhile, so the cluster keeps its quorum. A node
-//! that starts without a usable state waits for the snapshot before it starts Raft.
+//! A node whose state is corrupt, or differs from that of a quorum, keeps replicating and voting meanwhile, so the
+//! cluster keeps its quorum. A node that starts without a usable state waits for the snapshot before it starts Raft.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,8 @@ impl<G: PeerCallHandler> PeerCallHandler for RebuildHandler<G> {
                 && incoming.cluster == own.cluster_id()
                 && incoming.generation == own.generation()
         };
-        // A corrupt state is rebuilt while it serves, so only the last call of the transfer concerns it.
+        // A node with a checksum error keeps serving during its rebuild. The next handler then receives the snapshot's
+        // files as usual, and only the final call is handled here.
         let refusal = self.node.unavailable_reason();
         let is_finish = incoming.call == PeerCallKind::SnapshotFinish && self.node.storage.state.db().is_corrupt();
         if !((refusal.is_some() || is_finish) && is_ours()) {
@@ -114,7 +115,7 @@ impl ConsensusNode {
         self.environment.tasks.blocking(move || work(&node)).await?
     }
 
-    /// Returns once this node has a state that its log continues. To be called before Raft starts.
+    /// Returns once this node has a usable state from which its log can be replayed. Call this before Raft starts.
     ///
     /// # Errors
     /// When there is no node that could send one.
@@ -178,10 +179,12 @@ impl ConsensusNode {
         let (db, mut comparison) = self.comparison();
         let rebuild = &mut comparison.rebuild;
         if leader_purged > self.storage.log.last_index() {
-            // Raft sends a snapshot itself, and two transfers would displace each other.
+            // The leader has purged entries that this node lacks, so Raft sends a snapshot itself. Request none,
+            // because the two transfers would cancel each other.
             rebuild.source = None;
             if db.is_corrupt() && db.is_damaged() {
-                // Raft would install it only after the blocked entry.
+                // Applying is stuck at an entry that needs a damaged block. Raft would install its snapshot only after
+                // that entry, so the node must restart.
                 self.stopper.stop("a checksum error has left this node too far behind: restart it, and it is rebuilt");
             }
             return;
@@ -207,8 +210,9 @@ impl ConsensusNode {
         let last = meta.last_log_id.context("the snapshot is empty")?;
         ensure!(Some(last.index) >= self.storage.log.purged_index(), "the snapshot is older than the Raft log");
         if self.raft.get().is_some() {
-            // Raft must not see the applied index jump ahead of the entries that it has submitted. A blocked entry is
-            // never applied to the old state, so there it is enough that they are committed.
+            // Wait until this node has applied the snapshot's last entry, because Raft must not see the applied index
+            // jump ahead of the entries that it has submitted. If applying is stuck at a damaged block, that never
+            // happens, and it is enough that the entry is committed.
             let (db, began) = (self.storage.state.db(), Instant::now());
             let is_submitted = || db.is_corrupt() && db.is_damaged() && self.storage.log.committed() >= Some(last);
             while !is_submitted()
@@ -245,8 +249,8 @@ impl ConsensusNode {
         Ok(())
     }
 
-    /// Builds a generation from a snapshot and the entries that were applied after it, and switches to it. Blocks
-    /// apply.
+    /// Builds a new state database from a snapshot and the entries that were applied after it, and switches to it. No
+    /// other entry is applied meanwhile.
     fn install_rebuilt(&self, files: &SnapshotFiles, mark: &AppliedRecord) -> anyhow::Result<()> {
         let state = &self.storage.state;
         let _writer = state.lock_writer(IoMode::Blocking);
@@ -259,7 +263,8 @@ impl ConsensusNode {
             ensure!(entries.first().is_some_and(|first| first.log_id.index == next), "entry {next} is purged");
             next += apply_to(&db, &*self.machine, &entries, IoMode::Blocking)?.responses.len() as u64;
         }
-        // Before the switch, so that no crash leaves a sound state beside a snapshot of the damaged one.
+        // Replace the node's own snapshot before the switch, so that no crash leaves the rebuilt state beside a
+        // snapshot of the damaged one.
         self.storage.snapshots.retake(&db)?;
         state.switch(db, &*self.machine)
     }
@@ -275,7 +280,8 @@ impl ConsensusNode {
             if let Err(error) = (RebuildSender { node: &node, target }).send().await {
                 tracing::warn!("cannot send node {to} the snapshot that it needs to rebuild its state: {error:#}");
             }
-            // A report from before the installation may still be on its way.
+            // Wait before allowing another transfer, because an outdated report that still requests a snapshot may be
+            // on its way.
             sleep(Duration::from_secs(1)).await;
             node.comparison().1.sending_to.remove(&to.0);
         });

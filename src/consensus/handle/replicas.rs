@@ -1,5 +1,7 @@
-//! Compares this node's state with the other nodes' in the status exchange, and acts on the verdicts: it enters safe
-//! mode, gives up a state that a quorum contradicts, and schedules full checks.
+//! Compares this node's state with the other nodes' status reports, and acts on the results (verdicts). It enters safe
+//! mode, which stops all deletions, gives up a state that a quorum contradicts, and schedules full checks. In a full
+//! check, every node hashes its whole state at the same log entry. A state that came from a snapshot is unverified
+//! until a full check has confirmed it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +28,8 @@ const CHECK_INTERVAL_MS: u64 = 24 * 60 * 60 * 1000;
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 impl ConsensusNode {
-    /// The current generation of the state, and the comparison for it.
+    /// Returns the current state database and its comparison results, which are reset when the database has been
+    /// replaced.
     pub(super) fn comparison(&self) -> (Arc<StateDb>, MutexGuard<'_, ReplicaComparison>) {
         let mut comparison = self.comparison.lock();
         let db = self.storage.state.db();
@@ -39,7 +42,8 @@ impl ConsensusNode {
 
     pub(super) fn replica_report(&self) -> ReplicaReport {
         let (db, comparison) = self.comparison();
-        // Read before the result, which is stored before the check stops running.
+        // A check stores its result before it stops running. Reading in the opposite order ensures that a check that is
+        // just finishing is seen as running or as done.
         let checking = db.running_check();
         let verification = db.verification();
         let hash = db.hashes().newest();
@@ -110,9 +114,10 @@ impl ConsensusNode {
             || causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree)
     }
 
-    /// The last entry that may be purged without risking the last independent state: two verified states have applied
-    /// it, so neither will need the other's snapshot. With fewer than three voters the second state may be absent for
-    /// any length of time, so [`Self::verify_incoming`] protects it instead.
+    /// The last entry that two nodes with verified states have applied. The log may be purged up to there: neither node
+    /// will need the other's snapshot, so two independent states remain. With fewer than three voters, the second node
+    /// may be absent for any length of time. This node's applied index is returned then, and [`Self::verify_incoming`]
+    /// protects the second state instead.
     pub(super) fn witnessed_index(&self) -> Option<u64> {
         let ((voters, others), applied) = (self.voters_and_peers(), self.storage.state.applied());
         let is_small = voters.iter().all(|voters| voters.len() < 3);

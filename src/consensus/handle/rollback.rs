@@ -1,4 +1,5 @@
-//! Stops a member whose disk was rolled back. `acknowledged.rs` explains why, and how a rollback is detected.
+//! Stops a member whose disk was rolled back to an earlier state, because it may have lost votes and entries that it
+//! had acknowledged. A position is a Raft vote together with a log index; see `acknowledged.rs`.
 //!
 //! Before a node exchanges votes or acknowledgements with a member, it asks for the highest position that it has
 //! acknowledged to that member. Most members are asked before openraft starts, the rest when they come up. The response
@@ -8,8 +9,9 @@
 //!
 //! The node does not wait for members that are down, because a quorum must be able to restart alone. A rollback is
 //! therefore missed while the only member that could reveal it is down. Two of three members have failed then, which
-//! Raft does not promise to survive. A member that joined after the restored state is a weaker witness: its record is
-//! compared only with the position that the node has once it has learned that member's address.
+//! Raft does not promise to survive. The check is also weaker with a member that joined after the time to which the
+//! disk was rolled back. The node can ask it only after learning its address, and then compares the response with its
+//! current position, which may have advanced since the start.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,9 +78,9 @@ impl RollbackChecker for ConsensusNode {
 impl ConsensusNode {
     /// As [`RollbackChecker::check_with`], for a member that calls this node.
     ///
-    /// A member that joined while this node was away has no known address yet, and cannot be asked. It must not be
-    /// asked later either, because it then remembers acknowledgements from after this node's start. The status exchange
-    /// compares those.
+    /// A member that joined while this node was away has no known address yet, and cannot be asked. The check counts as
+    /// done, because a later response would include acknowledgements from after this node's start and falsely indicate
+    /// a rollback. The periodic status exchange compares those with the current position instead.
     pub(super) async fn check_with_caller(self: &Arc<Self>, to: NodeId) -> Result<(), String> {
         let Some(target) = self.target(to) else {
             self.rollback_checks.add(to);

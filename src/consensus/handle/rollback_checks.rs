@@ -1,4 +1,5 @@
-//! The progress of the rollback checks that `rollback.rs` performs.
+//! The progress of the rollback checks that `rollback.rs` performs. A starting node asks each member for the highest
+//! position (Raft vote and log index) that it had acknowledged, to detect that its own disk has lost data.
 
 use std::collections::BTreeSet;
 

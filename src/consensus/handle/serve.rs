@@ -130,7 +130,7 @@ async fn serve(node: Arc<ConsensusNode>, incoming: IncomingCall) -> Result<Bytes
     if own != theirs {
         return Err(format!("node {} has generation {own}, but the caller has generation {theirs}", node.id()));
     }
-    // The rollback check must work before Raft has started.
+    // A starting peer uses this call to check that its disk was not rolled back. It must work before Raft has started.
     if incoming.call == PeerCallKind::RollbackCheck {
         return Ok(encode(&node.serve_rollback_check(incoming.from, &decode(&incoming.body)?)));
     }
@@ -140,7 +140,8 @@ async fn serve(node: Arc<ConsensusNode>, incoming: IncomingCall) -> Result<Bytes
 
 async fn serve_member(node: Arc<ConsensusNode>, raft: &RaftNode, incoming: IncomingCall) -> Result<Bytes, String> {
     let (from, body) = (incoming.from, incoming.body);
-    // These calls acknowledge a vote or entries. A pre-vote is not binding.
+    // These calls acknowledge a vote or entries, so this node must first check with the caller that its own disk was
+    // not rolled back. A pre-vote is not binding.
     let is_binding = matches!(
         incoming.call,
         PeerCallKind::Append
@@ -224,7 +225,8 @@ async fn serve_member(node: Arc<ConsensusNode>, raft: &RaftNode, incoming: Incom
             let you_acknowledged = node.storage.peer_acks.get(from);
             let mut own = node.own_status();
             if !node.has_checked(from) {
-                // The caller must not record a new position before this node's rollback check with it.
+                // The caller would record this position as acknowledged. The pending rollback check would then find it
+                // above this node's position at startup, and report a rollback that did not happen.
                 own.leads_up_to = None;
             }
             Ok(encode(&PeerStatus { you_were_removed: removed, you_acknowledged, ..own }))

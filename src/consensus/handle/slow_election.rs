@@ -14,8 +14,8 @@ impl ConsensusNode {
         if self.leaders.known().is_some() {
             return None;
         }
-        // Until a new cluster's first leader has sent the membership, a node only votes and asks nobody for their
-        // status.
+        // Until a new cluster's first leader has sent the membership, a node polls no other node's status, so it can
+        // judge only its own disk.
         let is_alone = self.raft_metrics()?.membership_config.nodes().next().is_none();
         let voters = members.iter().filter(|member| member.voter && (!is_alone || member.id == self.id()));
         let voters: Vec<VoterSyncStatus> = voters

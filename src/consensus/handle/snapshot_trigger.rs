@@ -1,7 +1,7 @@
 //! Triggers a snapshot by the growth of the log.
 //!
-//! openraft counts only entries. Under load an entry holds many proposals, some of them large, so a snapshot is due
-//! earlier.
+//! openraft's own trigger counts only entries. Under load an entry holds many proposals, some of them large, so this
+//! trigger counts proposals and bytes to take the snapshot earlier.
 
 use super::super::options::ConsensusTuning;
 use super::super::types::LogId;

@@ -184,7 +184,8 @@ async fn run(node: Arc<ConsensusNode>, queues: NodeQueueReceivers) -> anyhow::Re
     super::free_space::measure(&node);
     node.publish_status();
     wait_for_cluster(&node, &formation).await?;
-    // The node must not vote or acknowledge anything before this check.
+    // This checks, among other things, that the disk was not rolled back. The node must not vote or acknowledge
+    // anything before that.
     if !rollback::may_participate(&node).await {
         return Ok(());
     }
@@ -371,9 +372,10 @@ fn config(tuning: &ConsensusTuning, cluster_name: &str) -> anyhow::Result<Config
         // (`rollback.rs`).
         allow_log_reversion: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(tuning.snapshot_after),
-        // See `log/retention.rs`.
+        // openraft must not purge the log, because the node does that by age and size (`log/retention.rs`).
         max_in_snapshot_log_to_keep: u64::MAX,
-        // `transport/pipeline.rs` asks for an entry as soon as the log has it.
+        // `transport/pipeline.rs` asks openraft for an entry as soon as the log has it, so openraft must offer it for
+        // replication right at the append.
         broadcast_submitted_on_append: Some(true),
         api_channel_size: Some(4096),
         // The default starts at 200 ms, which a restarted follower would wait before it is served.

@@ -1,4 +1,6 @@
-//! The queue of proposals for the log, and the leadership under which this node stamps them.
+//! The queue of proposals for the log, and this node's current leadership. A leadership begins once the node has been
+//! elected and has applied the first entry of its term. It provides the cluster time with which the node timestamps its
+//! entries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +59,7 @@ pub(crate) struct QueuedProposal {
     pub taken: Option<oneshot::Sender<OutcomeReceiver>>,
 }
 
-/// The queue to the task that stamps and submits, and that task's leadership.
+/// The queue to the task that timestamps proposals and submits them to Raft, and the leadership under which it does so.
 pub(crate) struct ProposalQueue {
     queue: mpsc::Sender<QueuedProposal>,
     leadership: WatchedValue<Option<Leadership>>,

@@ -248,7 +248,9 @@ async fn run_task(mut rounds: LogSyncRounds, sync: LogSyncFn) {
             continue;
         }
         if rounds.begin() {
-            // A power cut during the first delay loses the writes, and the sync misses those made during the second.
+            // The delays widen two races for the simulator. A power cut during the first delay loses the unsynced
+            // writes. Writes made during the second delay are not covered by this sync, although it completes after
+            // them.
             let [before, after] = [("log sync start", 1..=4), ("log sync end", 0..=2)]
                 .map(|(name, range)| Duration::from_millis(tuned(name, 0, range)));
             tokio::time::sleep(before + shared.options.sync_delay.unwrap_or_default()).await;

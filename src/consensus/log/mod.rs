@@ -3,7 +3,8 @@
 //! An append returns after an unsynced write to RocksDB's write-ahead log. The entries are then readable, so openraft
 //! sends them to followers during the local sync. One thread syncs for all writers; see `flusher`.
 //!
-//! `backend` abstracts the storage engine. All rows are sealed records (`records`).
+//! `backend` abstracts the storage engine. Every row has a version and a checksum (`records`). The rows other than
+//! entries, such as the vote and the purged position, are called marks.
 
 mod backend;
 mod discard;
@@ -422,7 +423,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Entries that come back after a power failure are below the purge mark or are purged again.
+    /// Deletes the entries up to `upto`. If a power failure restores them, they are either ignored, because they are
+    /// below the stored purge mark, or purged again.
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         self.update_positions(|positions| {
             positions.purged = Some(upto);

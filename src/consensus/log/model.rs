@@ -14,8 +14,8 @@ use ringmaster_rocks::model::{self, SimulatedDb};
 
 const ENTRIES: &str = "entries";
 const MARKS: &str = "marks";
-/// RocksDB deletes the files of purged entries durably, whether or not the purge mark is synced. This file stands for
-/// that: the entries below the index in it are gone.
+/// The name of a file that holds a log index; the entries below it count as gone. It simulates that RocksDB deletes the
+/// files of purged entries durably, whether or not the record of the purge is synced.
 const RECLAIMED: &str = "RECLAIMED";
 
 pub(super) struct SimulatedLogBackend {
@@ -37,7 +37,8 @@ impl SimulatedLogBackend {
 }
 
 impl LogPromise {
-    /// Whether the log on the caller's disk keeps the promise. A log that cannot be read does not.
+    /// Whether the log on the caller's disk contains the change that was reported as durable. Returns false if the log
+    /// cannot be read.
     pub fn is_kept(&self) -> bool {
         let Ok(db) = SimulatedDb::open_read_only(&self.dir) else { return false };
         match &self.claim {
@@ -51,7 +52,7 @@ impl LogPromise {
     }
 }
 
-/// The index is stored twice, so that a torn or rotten file counts as absent.
+/// Decodes the `RECLAIMED` file. The index is stored twice, so that a partly written or corrupt file counts as absent.
 fn decode(bytes: &[u8]) -> Option<u64> {
     let (index, copy) = bytes.split_first_chunk()?;
     (index == copy).then(|| u64::from_be_bytes(*index))
@@ -86,7 +87,8 @@ impl LogBackend for SimulatedLogBackend {
         Ok(())
     }
 
-    /// The file is not synced, because a power cut may as well come before the deletion.
+    /// The `RECLAIMED` file is not synced. Losing it simulates a power cut that comes before RocksDB has deleted the
+    /// files.
     fn reclaim(&self, end: u64) {
         if let Err(error) = fs::write(self.dir.join(RECLAIMED), [end.to_be_bytes(); 2].concat()) {
             tracing::warn!(%error, "cannot delete purged log files yet");

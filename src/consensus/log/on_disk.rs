@@ -1,7 +1,8 @@
 //! The log in RocksDB.
 //!
-//! `entries` is keyed by the big-endian index, so keys sort in log order. `marks` has one key per mark. Marks are
-//! overwritten constantly, so they are kept apart from the entries, which are only appended, truncated or purged.
+//! `entries` is keyed by the big-endian index, so keys sort in log order. `marks` has one key for each item of
+//! metadata, such as the vote and the commit position. Marks are overwritten constantly, so they are kept apart from
+//! the entries, which are only appended, truncated or purged.
 
 use std::ops::Range;
 use std::path::Path;
@@ -22,7 +23,8 @@ const WRITE_BUFFERS: usize = 32 << 20;
 pub(super) struct RocksLogBackend(DB);
 
 impl RocksLogBackend {
-    /// Opens the log, and removes a torn tail if that is its only damage.
+    /// Opens the log. If its only damage is a torn tail (a last write left incomplete by a power failure), that is
+    /// removed.
     ///
     /// # Errors
     /// [`DamagedStoreError`], or the reason why the files cannot be read.
@@ -87,7 +89,8 @@ impl LogBackend for RocksLogBackend {
             match op {
                 LogOp::Put(index, record) => rows.put_cf(entries, index.to_be_bytes(), record),
                 LogOp::Delete(range) => {
-                    // No key is as large as this one, so that the last index is deleted as well.
+                    // The end of the range is exclusive. A nine-byte key sorts after every index, so an unbounded range
+                    // also deletes the largest one.
                     let end = if range.end == u64::MAX { [0xff; 9].to_vec() } else { range.end.to_be_bytes().to_vec() };
                     rows.delete_range_cf(entries, &range.start.to_be_bytes()[..], &end[..]);
                 }

@@ -25,7 +25,7 @@ impl LogPromise {
 #[derive(Debug)]
 #[cfg_attr(not(feature = "simulation"), expect(dead_code, reason = "only the simulator reads it"))]
 pub(super) enum DurabilityClaim {
-    /// The mark has this record.
+    /// This item of the log's metadata (the vote or the purged position) is stored with these bytes.
     Mark(LogMark, Vec<u8>),
     NoEntryFrom(u64),
 }

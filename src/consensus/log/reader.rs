@@ -15,7 +15,8 @@ use super::backend::{LogBackend, LogMark};
 use super::retention::LogMilestones;
 use super::{LogPositions, LogStore, read_mark};
 
-/// The distance between milestones in the entries found at startup.
+/// At startup, a milestone is recorded after every this many bytes of entries. Milestones are samples of the log's
+/// index, size and time, from which retention decides what to purge.
 const MILESTONE_BYTES: u64 = 1 << 20;
 
 impl RaftLogReader<TypeConfig> for LogStore {
@@ -126,7 +127,8 @@ fn read_range(backend: &dyn LogBackend, range: Range<u64>, max_bytes: usize) -> 
 /// The result of reading the whole log.
 pub(super) struct VerifiedLog {
     pub(super) positions: LogPositions,
-    /// These let old entries expire by size. Their true age is unknown, and counts from now.
+    /// Milestones for the entries found at startup, so that these can expire by size. The entries' true age is unknown,
+    /// and counts from now.
     pub(super) milestones: LogMilestones,
     /// The total size of the entries.
     pub(super) bytes: u64,
@@ -146,8 +148,8 @@ pub(super) fn verify_log(backend: &dyn LogBackend) -> Result<VerifiedLog, String
         start_index: 0,
         removals: 0,
     };
-    // The first entry of a log is at 0, which openraft writes when the cluster forms. A follower's may start later only
-    // where a snapshot or a purge left a mark.
+    // A log starts at entry 0, which openraft writes when the cluster forms. It may start later only if a snapshot or a
+    // purge has stored a purged position.
     let (mut milestones, mut bytes, mut last_milestone, now) = (LogMilestones::default(), 0, 0, Instant::now());
     scan(backend, positions.first()..u64::MAX, purged, |entry, size| {
         positions.last = Some(entry.log_id);

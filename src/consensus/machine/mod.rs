@@ -12,8 +12,8 @@ pub(crate) use self::replicated::DomainMachine;
 
 use ringmaster_domain::{AdmittedProposal, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
 
-/// The key in `Table::Meta` of the last full check. [`ReplicatedMachine::apply`] writes it for an entry that asks for
-/// one.
+/// The key in `Table::Meta` that records the last full check, in which all nodes hash their whole state for comparison.
+/// [`ReplicatedMachine::apply`] writes it for an entry that requests one.
 pub(crate) const CHECK_KEY: &[u8] = b"raft.check";
 
 /// A replicated state machine. Every node that applies the same entries gets the same rows and responses.
@@ -63,7 +63,7 @@ pub(crate) trait ReplicatedMachine: Send + Sync + 'static {
     }
 
     /// # Errors
-    /// When the rows have a schema that this release does not support, and could corrupt.
+    /// When the rows have a schema that this release does not support. Applying entries could then corrupt them.
     fn check_schema(&self, store: &dyn ReadStore) -> Result<(), Fault>;
 
     /// The name of an invariant that the rows break, if any. It reads all of them.

@@ -19,8 +19,9 @@ use ringmaster_types::record::Record;
 pub(crate) struct DomainMachine {
     /// The policy of a cluster that is set up by this node.
     policy: Policy,
-    /// For [`InjectedBug::ApplyDropsRow`]. It is an index, because an entry is applied again when its first attempt
-    /// would have to wait for the disk.
+    /// The index of the entry at which [`InjectedBug::ApplyDropsRow`] loses a row. A flag would not suffice, because an
+    /// entry is applied a second time if its first attempt would have to wait for the disk, and must then lose the row
+    /// again.
     dropped_at: OnceLock<u64>,
     user_proposals: AtomicU64,
 }
@@ -109,10 +110,11 @@ impl ReplicatedMachine for DomainMachine {
         self.user_proposals.load(Ordering::Relaxed)
     }
 
-    /// Idempotency records keep the text of a rejection, which releases may word differently.
+    /// Removes the text of a rejection from an idempotency record before nodes compare the row, because releases may
+    /// word it differently.
     fn comparable<'a>(&self, table: Table, value: &'a [u8]) -> Cow<'a, [u8]> {
         if matches!(table, Table::Operations | Table::Expiries)
-            // Most rows of `Expiries` are an envelope without fields.
+            // Most rows of `Expiries` consist of only a one-byte header, and need not be decoded.
             && value.len() > 1
             && let Ok(mut record) = IdempotencyRecord::from_bytes(value)
             && let StoredResult::Whole(Err(rejection)) = &mut record.kept
@@ -153,7 +155,7 @@ impl ReplicatedMachine for DomainMachine {
     }
 }
 
-/// [`InjectedBug::ApplyDropsRow`]: loses the first placement that this process writes.
+/// Implements [`InjectedBug::ApplyDropsRow`]: loses the first row that this process writes to `Table::Placements`.
 fn apply_and_drop_a_row(
     store: &mut dyn Store,
     index: u64,

@@ -1,4 +1,5 @@
-//! Makes the data directory of a stopped node a cluster of one, in a new generation.
+//! Disaster recovery: makes the data directory of a stopped node a single-node cluster. It raises the cluster's
+//! generation, a counter that excludes the old nodes.
 //!
 //! A [`PreparedRecovery`] builds a state in a staging folder, from the node's own files or from a backup's index, and
 //! leaves the node's files untouched. [`PreparedRecovery::commit`] then rewrites `node.json`, which is the commit
@@ -42,7 +43,8 @@ pub struct NodeRecoveryStatus {
     /// `None` if the node never belonged to a cluster.
     pub cluster_id: Option<ClusterId>,
     pub generation: Generation,
-    /// The newer or rival generation that stopped the node.
+    /// The generation that made the node stop, because it is newer than the node's own or comes from a competing
+    /// recovery.
     pub superseded_by: Option<Generation>,
     /// A committed recovery was interrupted; see [`finish`].
     pub unfinished: bool,
@@ -82,7 +84,8 @@ pub struct RecoverySummary {
     pub is_freshly_recovered: bool,
     /// Damage that the recovery works around, and broken invariants, each in a sentence.
     pub warnings: Vec<String>,
-    /// The data that a salvage has dropped or moved, one sentence per item.
+    /// The data that was dropped or moved when the readable rows of a damaged state were salvaged, one sentence per
+    /// item.
     pub losses: Vec<String>,
 }
 
@@ -103,7 +106,8 @@ pub struct PreparedRecovery {
     /// The highest term that the node has voted in.
     term: u64,
     data_key: Option<WrappedKey>,
-    // In this order, so that the database closes before its folder is removed, and the lock goes last.
+    // Fields are dropped in this order: the database closes before its folder is removed, and the data directory is
+    // unlocked last.
     state: StateStore,
     staging: RecoveryStagingDir,
     data: NodeDataDir,
@@ -133,7 +137,7 @@ impl PreparedRecovery {
 
     fn prepare(dir: &Path, without_log: bool, salvage_at: Option<WallTime>) -> anyhow::Result<Self> {
         let absent = || format!("{} is not the data directory of a directory node", dir.display());
-        // Before the lock is taken, which would create files in a folder that is not ours.
+        // Check for a data directory before taking the lock, which would create files in an unrelated folder.
         NodeDataDir::stored(dir)?.with_context(absent)?;
         let data = staging::lock(dir)?;
         let mut identity = NodeDataDir::stored(dir)?.with_context(absent)?;
@@ -335,7 +339,8 @@ impl PreparedRecovery {
         if let Some(key) = &self.data_key {
             recovery::rewrap_data_key(&mut rows, key)?;
         }
-        // The log index skips ahead as well: backups are ordered by it, and the lost nodes may have been further.
+        // The log index skips ahead, because backups are ordered by it and the lost nodes may have reached a higher
+        // index than this one.
         let last = LogId::new(LeaderId::new(self.term.max(term) + 1, own.id.0), index + distance);
         let node = NodeAddresses { url: own.url.clone(), peer: own.peer.clone() };
         let alone = Membership::new(vec![BTreeSet::from([own.id.0])], BTreeMap::from([(own.id.0, node)]))?;

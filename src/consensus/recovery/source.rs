@@ -1,4 +1,5 @@
-//! Builds the staged state: from a node's state and log, or from the rows of a backup.
+//! Builds the state for a disaster recovery in a staging folder: from a node's state and log, or from the rows of a
+//! backup.
 
 use std::path::{Path, PathBuf};
 
@@ -65,8 +66,9 @@ pub(super) fn replay(
     let state = match copied {
         Ok(state) => state,
         Err(error) => {
-            // Snapshots of a state that a quorum has contradicted are wrong too. A complete log needs no snapshot,
-            // which may share a damaged file with the state.
+            // If a quorum of nodes disagreed with this state, its snapshots are wrong too. A log that was never purged
+            // is replayed without a snapshot, which is safer because the snapshot may share a damaged file with the
+            // state.
             let disagreed = error.downcast_ref::<DamagedStoreError>().is_some_and(|damaged| damaged.disagreed);
             let needs_snapshot = log.is_none() || purged.is_some();
             ensure!(!(disagreed && needs_snapshot), "this state disagreed with the other nodes: choose another node");

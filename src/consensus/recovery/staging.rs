@@ -14,7 +14,8 @@ const STORES: [&str; 3] = ["raft", "state", "snapshots"];
 /// In the staging folder: the `node.json` that the recovery replaces.
 const OLD_IDENTITY: &str = "replaced.json";
 
-/// The staging folder of a data directory. Unless it was sealed, it holds only copies and is removed with this value.
+/// The staging folder of a data directory. Until `seal` is called, it holds only copies and is removed when this value
+/// is dropped.
 pub(super) struct RecoveryStagingDir {
     path: PathBuf,
     is_sealed: bool,
@@ -91,8 +92,8 @@ pub(super) fn ensure_vacant(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Moves the old stores to a folder of their own and the staged ones into their place. Returns that folder, if there
-/// were old stores. It may be repeated after a crash at any point: a store is the old one as long as its staged
-/// successor exists.
+/// were old stores. It may be repeated after a crash at any point, because a store is moved aside only while its
+/// replacement is still in the staging folder.
 pub(super) fn swap(dir: &Path, generation: Generation) -> anyhow::Result<Option<PathBuf>> {
     let (staging, replaced_dir) = (dir.join(STAGING), dir.join(format!("before-generation-{generation}")));
     ensure!(

@@ -1,7 +1,8 @@
 //! The asynchronous runtime that openraft runs on: tokio, except that in the simulator its tasks belong to the
 //! simulated process and its election timeouts come from that process's randomness.
 //!
-//! `watch` keeps its waiters in one list, where tokio's has eight. openraft has only a few waiters on each channel.
+//! The watch channel is also replaced. It keeps its waiters in one list, where tokio's has eight. One list is enough,
+//! because openraft has only a few waiters on each channel.
 
 mod watch;
 

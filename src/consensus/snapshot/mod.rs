@@ -69,7 +69,8 @@ impl SnapshotFiles {
         }))
     }
 
-    /// Files that are removed with their last holder, unless they are adopted.
+    /// Wraps a received snapshot. Its files are deleted when the last clone is dropped, unless `SnapshotStore::adopt`
+    /// has kept them.
     fn received(dir: PathBuf, sender: u64) -> Self {
         Self(Arc::new(SnapshotFilesInner {
             dir,
@@ -174,7 +175,7 @@ impl SnapshotStore {
         Ok(snapshot)
     }
 
-    /// Takes a snapshot that replaces the current one even if that covers as much.
+    /// Takes a snapshot that replaces the current one, even if the current one is at least as new.
     ///
     /// # Errors
     /// When the disk fails.
@@ -211,7 +212,8 @@ impl SnapshotStore {
         Ok(dir)
     }
 
-    /// Gives a complete snapshot its final name, and makes it the current one, unless that covers as much.
+    /// Gives a complete snapshot its final name and makes it the current one. If the current one is at least as new,
+    /// the new one is deleted instead.
     fn finish(&self, dir: &Path, mark: &AppliedRecord) -> anyhow::Result<RaftSnapshot> {
         let last = mark.last.as_ref().map(Into::into);
         self.finish_unless(dir, mark, |current| current.meta.last_log_id >= last)

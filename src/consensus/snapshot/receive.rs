@@ -161,7 +161,8 @@ impl SnapshotReceiver {
         }
     }
 
-    /// Returns the complete, synced snapshot. Dropping it deletes its files unless it was adopted.
+    /// Returns the complete, synced snapshot. Dropping it deletes its files, unless `SnapshotStore::adopt` has kept
+    /// them.
     ///
     /// # Errors
     /// When something is missing.
@@ -279,8 +280,8 @@ fn write_at(path: &Path, offset: u64, data: &[u8], last: bool) -> io::Result<()>
     Ok(())
 }
 
-/// Returns the progress of a partial file. Its tail may not have been synced, so at least one byte is left to receive,
-/// which brings a checksum.
+/// Returns the progress of a partial file. Its tail may not have been synced, so at least one byte is reported as
+/// missing. The sender then sends another chunk, whose checksum covers the file from its start.
 fn partial_progress(path: &Path, size: u64) -> Option<SnapshotFileProgress> {
     let mut file = File::open(path).ok()?.take(size.saturating_sub(1));
     let (mut buffer, mut received, mut crc) = (vec![0; size.min(1 << 20) as usize], 0, 0);

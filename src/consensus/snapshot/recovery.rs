@@ -48,7 +48,8 @@ pub(crate) fn open(
         Ok(state) => state,
         Err(error) => {
             let Some(damaged) = error.downcast_ref::<DamagedStoreError>() else { return Err(error) };
-            // Snapshots of a state that disagreed are wrong too. They go first, while the state still records that.
+            // If a quorum of nodes disagreed with the state, its snapshots are wrong too. They are moved aside first,
+            // because only the state records the disagreement, and a crash must not leave them without that record.
             if damaged.disagreed {
                 damage::move_aside(root, &finished(root)?)?;
             }
@@ -96,8 +97,8 @@ fn finished(root: &Path) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Checks that the database of a snapshot opens and holds what its mark says. One that is newer than `applied` will
-/// replace the state, so all its blocks are read.
+/// Checks that the database of a snapshot opens and is at the log position in the snapshot's `mark` file. A snapshot
+/// that is newer than `applied` will replace the state, so all its blocks are read.
 fn verify(dir: &Path, state: &StateStore, applied: Option<u64>) -> anyhow::Result<()> {
     let path = dir.join(MARK);
     let bytes = match fs::read(&path) {

@@ -1,4 +1,5 @@
-//! The interface to the database of one generation: RocksDB (`on_disk`), or its stand-in in the simulator (`model`).
+//! The interface to one database of the replicated state: RocksDB (`on_disk`), or its stand-in in the simulator
+//! (`model`). Each installed snapshot creates a new such database, called a generation.
 //!
 //! A write is atomic. After a power cut the database has the writes up to some point, including all before its last
 //! checkpoint.
@@ -19,7 +20,7 @@ pub(super) enum StateViewKind {
     Cached,
     /// Each row is read once, so reads must not evict frequently used blocks from the cache.
     FullScan,
-    /// For the simulator's checks, which see through simulated damage.
+    /// For the simulator's checks. Reads succeed even in a block with a simulated checksum error.
     Observer,
 }
 

@@ -1,5 +1,6 @@
-//! The row cache for apply and for hint reads. It holds all of the small tables, which nearly every command reads and
-//! which do not grow with the number of files, and recently read rows of some other tables.
+//! The row cache for applying log entries and for reads that need no consistent view (`read_hint`). It holds all of the
+//! small tables, which nearly every command reads and which do not grow with the number of files, and recently read
+//! rows of some other tables.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,7 +10,7 @@ use super::backend::StateRowChange;
 use ringmaster_domain::store::Row;
 use ringmaster_domain::{AccessScope, Fault, ReadStore, Table};
 
-/// Rows per scan when a generation is opened.
+/// Rows per scan when the small tables are loaded from a newly opened database.
 const PAGE: usize = 1024;
 
 /// The limit per large table, at which its cached rows are cleared. The total is a few megabytes.

@@ -6,7 +6,8 @@
 //! So each write puts a numbered token and deletes the token of the previous write. Lost writes leave a token that
 //! nothing deletes. The first write also puts token 0, which stays, so that losing the beginning is detected too.
 //!
-//! `atomic_flush` would not detect this, and would flush every table whenever the 1 MiB memtable of a queue is full.
+//! RocksDB's `atomic_flush` option would not detect this. It would also flush every table whenever one of the small
+//! memtables (1 MiB) of the repair and garbage queues is full.
 
 use super::super::hooks::ConsensusBug;
 use super::backend::StateRowChange;

@@ -1,4 +1,4 @@
-//! Records checksum errors of a generation, and verifies checkpoints.
+//! Records checksum errors of a generation (one database of the replicated state), and verifies checkpoints.
 //!
 //! A generation with a checksum error is *corrupt*. Every row that it returns is still correct, so it may be served,
 //! but it must not be copied. `handle/corruption.rs` acts on this.
@@ -60,7 +60,7 @@ impl StateDb {
         }
     }
 
-    /// A compaction that meets a damaged block makes RocksDB refuse all further writes.
+    /// Stops compactions, because one that meets a damaged block makes RocksDB refuse all further writes.
     pub(crate) fn stop_compactions(&self) {
         self.rows.stop_compactions();
     }
@@ -71,7 +71,7 @@ impl StateStore {
     pub(crate) fn background_errors(&self) -> u64 {
         let db = self.db();
         let errors = db.rows.background_errors();
-        // Only a write returns the cause.
+        // RocksDB reports the cause of a background error only as the result of a write, so try an empty one.
         if errors > 0
             && let Err(fault) = db.rows.write(&mut std::iter::empty(), IoMode::NonBlocking)
             && damage::is_corruption(&fault.0)
@@ -82,7 +82,8 @@ impl StateStore {
         errors
     }
 
-    /// Checks that a checkpoint opens and has the applied mark `expected`. It reads only a few blocks.
+    /// Checks that a checkpoint opens, and that its last applied entry and membership equal `expected`. It reads only a
+    /// few blocks.
     ///
     /// # Errors
     /// [`DamagedStoreError`], or the reason why it cannot be read.

@@ -1,5 +1,6 @@
-//! The full check: a digest of every replicated row at one log entry. Unlike the running hash, it notices rows that
-//! changed or vanished on the disk after they were written.
+//! The full check: a digest of every replicated row at one log entry, which the nodes compare. Unlike the running hash,
+//! which covers rows as they are written, it notices rows that later changed or vanished on the disk. Results belong to
+//! one generation of the state, that is, to one database until a snapshot replaces it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -97,13 +98,13 @@ impl StateDb {
         Some(self.checks.running.load(Ordering::Acquire)).filter(|index| *index > 0)
     }
 
-    /// Cancels the check in progress, and announces the one at `index` if there is one.
+    /// Cancels the check in progress, and records the check at `index`, if any, as running.
     pub(crate) fn set_running_check(&self, index: Option<u64>) {
         self.checks.running.store(index.unwrap_or(0), Ordering::Release);
     }
 
-    /// Runs the announced check at `index` and stores its result, unless it is cancelled. The state must not change
-    /// until `pinned` is called. Blocks for as long as the rate limit requires.
+    /// Runs the check that `set_running_check` recorded for `index` and stores its result, unless it is cancelled. The
+    /// state must not change until `pinned` is called. Blocks for as long as the rate limit requires.
     ///
     /// # Errors
     /// When the result cannot be stored.
@@ -135,7 +136,7 @@ impl StateDb {
             }
         })?;
         ConsensusRarePath::FullCheck.reached();
-        // It fails when a newer check was announced, which then stays announced.
+        // This fails if a newer check has been recorded as running, which must not be cleared.
         let _ = self.checks.running.compare_exchange(index, 0, Ordering::AcqRel, Ordering::Acquire);
         Ok(())
     }

@@ -27,8 +27,8 @@ use ringmaster_platform::fs;
 
 const CURRENT: &str = "current";
 
-/// The note of a generation that disagrees with a quorum. It holds the reason. Such a generation is never opened again,
-/// and is moved aside instead of deleted.
+/// The name of a note (a small file in a generation's folder) which records that the generation disagrees with a quorum
+/// of nodes. It holds the reason. Such a generation is never opened again, and is moved aside instead of deleted.
 pub(crate) const DISAGREES: &str = "DISAGREES";
 
 /// The empty note of a generation that had a checksum error. Such a generation is verified whenever it is opened, and
@@ -96,7 +96,8 @@ impl StateGenerations {
         self.generation.store(generation, Ordering::Relaxed);
         if read_file(&dir.join(CORRUPT))?.is_some() {
             match verify_blocks(&dir) {
-                // The error was in memory or on the way from the disk, or the file was restored.
+                // All blocks are valid now, so the earlier error arose in memory or on the way from the disk, or the
+                // file was restored.
                 Ok(()) => fs::remove_file(dir.join(CORRUPT))?,
                 Err(error) if is_bad_block(&error) => {
                     return StateGeneration::open(&self.rocks, dir, StateOpenMode::Corrupt);
@@ -191,7 +192,8 @@ impl StateGeneration {
         self.corrupt.load(Ordering::Acquire)
     }
 
-    /// Returns whether the mark is new. A read-only generation is never marked.
+    /// Marks the generation as corrupt, and returns whether it was not marked before. A read-only generation is never
+    /// marked.
     pub(super) fn set_corrupt(&self) -> bool {
         self.access == StateOpenMode::Write && !self.corrupt.swap(true, Ordering::AcqRel)
     }
@@ -298,7 +300,8 @@ fn discard(dir: &Path) -> anyhow::Result<()> {
 /// # Errors
 /// When the disk fails.
 pub(crate) fn move_aside(root: &Path) -> anyhow::Result<PathBuf> {
-    // The pointer goes first: generations without it are damage, so the next start finishes an interrupted move.
+    // Move the file `current` first. Generations without that file count as damaged, so the next start finishes an
+    // interrupted move.
     let pointer = read_file(&root.join(CURRENT))?.map(|_| CURRENT.to_owned());
     let names: Vec<String> = pointer.into_iter().chain(generations(root)?.iter().map(u64::to_string)).collect();
     damage::move_aside(root, &names)

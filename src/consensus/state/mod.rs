@@ -1,4 +1,6 @@
-//! Stores the replicated state, and replaces it when a snapshot is installed. `backend` abstracts the storage engine.
+//! Stores the replicated state, and replaces it when a snapshot is installed. Each replacement is a new database,
+//! called a generation. Its applied mark is the row that records the last applied log entry and the membership.
+//! `backend` abstracts the storage engine.
 
 mod backend;
 mod cache;
@@ -50,7 +52,8 @@ use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
 /// Keys of `Table::Meta` that start with `raft.` belong to consensus; the state machine does not touch them.
 const APPLIED_KEY: &[u8] = b"raft.applied";
-/// Written with each membership entry that is applied, and so the same on all nodes, and part of every snapshot.
+/// The key of the row that lists every node id ever used. It is written whenever a membership entry is applied, so it
+/// is the same on all nodes and part of every snapshot.
 const USED_KEY: &[u8] = b"raft.used";
 
 /// Whether a row belongs to consensus and not to the state machine. Such rows are never compared.
@@ -97,7 +100,8 @@ pub(crate) struct StateDb {
     rows: StateGeneration,
     cache: StateRowCache,
     number: u64,
-    /// The continuity token of the last write.
+    /// The sequence number of the last write. Each write stores its number as a token, from which `continuity` detects
+    /// lost writes.
     token: AtomicU64,
     hashes: Mutex<RecentHashes>,
     checks: FullCheckState,
@@ -275,12 +279,13 @@ impl StateDb {
         self.number
     }
 
-    /// The running hashes of the entries that were applied last.
+    /// The running hash (a hash of all row changes so far) after each recently applied entry.
     pub(crate) fn hashes(&self) -> MutexGuard<'_, RecentHashes> {
         self.hashes.lock()
     }
 
-    /// The last full check that the log asked for.
+    /// The last full check that a log entry requested. In a full check, all nodes hash their whole state and compare
+    /// the results.
     pub(crate) fn last_check(&self) -> Result<Option<FullCheckRecord>, Fault> {
         let bytes = self.latest_cached().get(Table::Meta, CHECK_KEY)?;
         let record = bytes.map(|bytes| records::open(CHECK_KEY, &bytes)).transpose();
@@ -457,7 +462,8 @@ pub(crate) fn digest(store: &dyn ReadStore) -> Result<(String, u64), Fault> {
         hash.update(bytes);
     };
     for table in Table::KNOWN {
-        // An upgraded node has the same digest as the others until the schema rises.
+        // Skip the empty tables of later schemas, so that a node with a newer release has the same digest as the others
+        // until the schema is upgraded.
         if table.since() > Schema::FIRST && store.scan(table, &[], None, 1)?.is_empty() {
             continue;
         }

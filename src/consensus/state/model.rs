@@ -1,4 +1,4 @@
-//! One generation of the state in the simulator's stand-in for RocksDB.
+//! A database of the replicated state in the simulator's stand-in for RocksDB.
 
 use std::cell::Cell;
 use std::ops::Bound;
@@ -51,7 +51,8 @@ pub(super) fn open(dir: &Path, access: StateOpenMode) -> anyhow::Result<Box<dyn 
 }
 
 impl SimulatedStateBackend {
-    /// Some of the readers that must not wait for the disk miss the cache after a few reads, so that both paths run.
+    /// Creates a reader. Some non-blocking readers simulate a cache miss after a few reads, so that the simulation also
+    /// exercises their callers' fallback to a blocking read.
     fn reader(&self, snapshot: Option<ModelSnapshot>, is_non_blocking: bool) -> SimulatedStateReader<'_> {
         let mut cached_reads = u64::MAX;
         if is_non_blocking {
@@ -120,7 +121,7 @@ struct SimulatedStateReader<'a> {
     db: &'a SimulatedDb,
     /// `None` to read the latest rows.
     snapshot: Option<ModelSnapshot>,
-    /// The number of reads that succeed.
+    /// The number of further reads that succeed before a simulated cache miss.
     cached_reads: Cell<u64>,
     ignores_damage: bool,
 }

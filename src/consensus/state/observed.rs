@@ -1,4 +1,4 @@
-//! The state as the simulator's checks and faults see it.
+//! Lets the simulator inspect a node's state and inject faults into it.
 
 use std::sync::Arc;
 
@@ -25,12 +25,12 @@ pub struct AppliedEntry {
     pub proposals: Option<Bytes>,
 }
 
-/// Reports a change of the current generation to the simulator.
+/// Reports a change of the current state database to the simulator.
 pub(crate) fn report_change(db: &Arc<StateDb>, entries: impl FnOnce() -> Vec<AppliedEntry>) {
     observe(|| StateChanged { entries: entries(), state: ObservedState::new(Arc::clone(db)) });
 }
 
-/// One generation of a node's state. In the simulator, reading it involves neither the disk nor randomness.
+/// A node's state database. In the simulator, reading it involves neither the disk nor randomness.
 #[derive(Clone)]
 pub struct ObservedState(Arc<StateDb>);
 

@@ -1,4 +1,4 @@
-//! One generation of the state in RocksDB.
+//! A database of the replicated state in RocksDB.
 
 use std::path::Path;
 
@@ -19,11 +19,12 @@ use ringmaster_rocks::RocksBacklog;
 const WRITE_BUFFERS: usize = 64 << 20;
 /// The memtable of one table.
 const WRITE_BUFFER: usize = 16 << 20;
-/// The memtable of a table that the leader's jobs repeatedly scan from the start. Scans must skip deleted rows until
-/// the memtable is flushed: an estimated 30,000 rows, or a few milliseconds.
+/// The memtable size of a table that the leader's jobs repeatedly scan from the start. It is small, because scans must
+/// skip deleted rows until the memtable is flushed. At this size that is an estimated 30,000 rows, or a few
+/// milliseconds.
 const JOB_BUFFER: usize = 1 << 20;
 
-/// Each open file of a verification pins about a megabyte of index and filters.
+/// The most table files that `verify_blocks` keeps open. Each pins about a megabyte of index and filters.
 const VERIFY_OPEN_FILES: i32 = 32;
 
 struct RocksStateBackend {
@@ -81,9 +82,11 @@ pub(super) fn open(
 /// As [`open`].
 pub(super) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
     let classify = |error: rocksdb::Error| damage::classify(dir, error.as_ref());
-    // These options have their own cache. The node's cache would answer for files that are linked to the state's.
+    // These options have their own block cache. A snapshot's files are hard links to the state's, so the node's cache
+    // could return their blocks without reading the disk.
     let mut blocks = BlockBasedOptions::default();
-    // A scan needs no filters. Pinning makes RocksDB read them, and the whole index, when it opens a file.
+    // A scan does not read the filters, but they must be verified too. Pinning makes RocksDB read them, and the whole
+    // index, when it opens a file.
     blocks.set_bloom_filter(10.0, false);
     blocks.set_partition_pinning_tier(BlockBasedTablePinningTier::All);
     let mut options = Options::default();
@@ -103,7 +106,8 @@ pub(super) fn verify_blocks(dir: &Path) -> anyhow::Result<()> {
         }
         rows.status().map_err(classify)?;
     }
-    // RocksDB continues without a filter whose top block is damaged, and only counts that.
+    // If a filter's top block is damaged, RocksDB continues without the filter and returns no error. Only its
+    // statistics reveal the damage.
     let statistics = options.get_statistics().unwrap_or_default();
     if statistics.lines().any(|line| line.starts_with("rocksdb.block.checksum.mismatch") && !line.ends_with(" 0")) {
         return Err(damage::classify(dir, "Corruption: block checksum mismatch in a filter"));
@@ -255,8 +259,8 @@ fn open_table_files(db: &DB) -> anyhow::Result<()> {
         let Some(family) = db.cf_handle(&file.column_family_name) else { continue };
         let mut options = rocksdb::ReadOptions::default();
         options.fill_cache(false);
-        // The seek opens the file. Passing over deleted rows after it would only take time, so that ends as
-        // `Incomplete`.
+        // The seek is needed only to open the file. This limit makes it stop with the harmless status `Incomplete`
+        // instead of spending time on skipping deleted rows.
         options.set_max_skippable_internal_keys(1);
         let mut rows = db.raw_iterator_cf_opt(family, options);
         rows.seek(file.start_key.unwrap_or_default());

@@ -45,7 +45,8 @@ pub(crate) struct HashingStore<'a> {
     store: &'a mut dyn Store,
     machine: &'a dyn ReplicatedMachine,
     sum: u64,
-    /// The entry has changed the record of the last full check.
+    /// The entry has changed the record of the last full check (a hash of the whole state), which is how an entry
+    /// requests a new check.
     pub changed_check: bool,
 }
 

@@ -18,7 +18,8 @@ use ringmaster_domain::{AccessScope, Fault, ReadStore, Store, Table};
 
 /// Rows that are read at once.
 const PAGE: usize = 1024;
-/// The precision with which the end of a damaged range is searched: more than an id and the longest name.
+/// The length of the keys used to search for the end of a damaged range. It exceeds that of an id plus the longest
+/// name.
 const KEY_BYTES: usize = 272;
 const WRITE_BUFFER: usize = 16 << 20;
 
@@ -26,7 +27,7 @@ const WRITE_BUFFER: usize = 16 << 20;
 pub(crate) struct SalvageOutcome {
     /// A sentence for each damaged table.
     pub losses: Vec<String>,
-    /// Whether the applied mark is known to be the newest one.
+    /// Whether the newest record of the last applied log entry was readable.
     pub has_mark: bool,
 }
 
@@ -144,7 +145,7 @@ fn next_readable(store: &dyn ReadStore, table: Table, damaged: &[u8]) -> Option<
     (1..=KEY_BYTES).map(|length| &key[..length]).find(|prefix| works(prefix)).map(<[u8]>::to_vec)
 }
 
-/// Changes a staged state row by row, outside of the log.
+/// Changes the state that a recovery is building, row by row and without log entries.
 pub(crate) struct DirectStateWriter<'a>(pub &'a StateDb);
 
 impl DirectStateWriter<'_> {

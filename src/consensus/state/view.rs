@@ -62,7 +62,8 @@ impl<'a> RocksStateView<'a> {
         if db.property_int_value_cf(family, NUM_DELETES_ACTIVE_MEM_TABLE).ok().flatten() >= Some(MANY_DELETIONS) {
             let mut options = FlushOptions::default();
             options.set_wait(false);
-            // A read-only database refuses, and a failed flush is reported as a background error.
+            // The result is ignored: a read-only database cannot flush, and any other failure is reported as a
+            // background error.
             _ = db.flush_cf_opt(family, &options);
         }
     }

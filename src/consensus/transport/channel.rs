@@ -31,8 +31,8 @@ use ringmaster_trust::{ExpectedPeer, MemberCredentials, MemberIdentity, causes, 
 
 /// The path that opens a channel. The number is the version of the frame and body format.
 pub(super) const PATH: &str = "/peer/1/calls";
-/// A younger channel is never marked as suspect: its first response takes four round trips, and a heartbeat's timeout
-/// allows for one.
+/// A channel that stays silent during a call is marked as suspect and gets no new calls, but not before it is this old.
+/// A new channel's first response takes four round trips, whereas a heartbeat's timeout allows for only one.
 const STARTUP_GRACE: Duration = Duration::from_millis(400);
 const MAX_REFUSAL_BYTES: usize = 4096;
 

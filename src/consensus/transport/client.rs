@@ -1,4 +1,5 @@
-//! The calling side of the peer transport: one [`PeerChannel`] for each node and lane, opened on demand.
+//! The calling side of the peer transport. It opens one connection ([`PeerChannel`]) on demand for each node and lane.
+//! A lane is a class of calls, such as appends or snapshots, that must not delay the other classes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ pub(super) const TO: &str = "ringmaster-to";
 /// Carries the sender's version of the peer protocol.
 pub(super) const PROTOCOL_HEADER: &str = "ringmaster-protocol";
 pub(super) const CLUSTER: &str = "ringmaster-cluster";
-/// Absent in the original generation.
+/// Carries the cluster's generation, which each disaster recovery raises. It is omitted if the cluster was never
+/// recovered.
 pub(super) const GENERATION: &str = "ringmaster-generation";
 
 /// An idle channel is closed after this time, because a firewall may have dropped its state.
@@ -39,7 +41,8 @@ pub(crate) struct HttpPeerTransport {
 
 struct CachedChannel {
     channel: Arc<PeerChannel>,
-    /// The cluster id and the generation of the credentials with which the channel was opened.
+    /// The cluster id and the change counter of the TLS credentials when the channel was opened. The channel is
+    /// replaced if either changes.
     identity: (Option<ClusterId>, u64),
     last_used: Instant,
 }
@@ -92,7 +95,8 @@ impl PeerTransport for HttpPeerTransport {
     ) -> BoxFuture<'static, Result<Bytes, PeerCallError>> {
         let channel = self.channel(target, call.lane());
         Box::pin(async move {
-            // The peer would close the channel, which would fail all other calls on it.
+            // Refuse an oversized call here. If it were sent, the peer would close the channel, which would fail all
+            // other calls on it.
             if body.len() > MAX_BODY_BYTES {
                 return Err(PeerCallError::Refused(format!("the call is larger than {MAX_BODY_BYTES} bytes")));
             }

@@ -12,9 +12,10 @@ use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 use super::MAX_BODY_BYTES;
 
-/// Maximum calls in flight per channel. Four log entries hold this many proposals.
+/// Maximum calls in flight per channel. This allows enough forwarded proposals to fill the four log entries that a
+/// leader may have in flight.
 pub(super) const MAX_IN_FLIGHT: usize = 1024;
-/// Cancels the call with this number. The call still gets a response, which frees its permit.
+/// Cancels the call with this number. The call still gets a response, and counts as in flight until then.
 pub(super) const CANCEL: u8 = 0;
 pub(super) const RESPONSE: u8 = 0;
 /// The body is an error message.

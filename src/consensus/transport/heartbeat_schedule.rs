@@ -1,9 +1,9 @@
 //! Delays heartbeats to followers that the quorum does not need.
 //!
-//! Each read waits for a quorum to confirm the leader, and openraft sends heartbeats to all followers. With three
-//! nodes, one response suffices; the second doubles the cost, which under a heavy read load is a fifth of all work.
-//! Heartbeats to unneeded followers are therefore delayed briefly, which merges many rounds. If a needed follower is
-//! late, another one is called immediately.
+//! Each read waits for a quorum to confirm the leader, and openraft sends heartbeats to all followers for that. With
+//! three nodes, one response suffices; the second heartbeat doubles the cost, which under a heavy read load is a fifth
+//! of all work. Heartbeats to unneeded followers are therefore delayed briefly, so that such a follower gets one
+//! heartbeat for many confirmations. If a needed follower is late, another one is called immediately.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

@@ -74,7 +74,8 @@ pub(crate) enum PeerCallKind {
     Status = 12,
     Change = 13,
     Removed = 14,
-    /// Sends the caller's stored position, and asks for the highest one that it has acknowledged.
+    /// Sends the caller's stored vote and log index, and asks for the highest ones that it has acknowledged to the
+    /// receiver. If those are higher, the caller's disk was rolled back.
     RollbackCheck = 15,
     /// Asks the receiver to store a promise to support a schema.
     Promise = 16,
@@ -140,8 +141,8 @@ impl PeerCallKind {
     }
 }
 
-/// An estimate. With one file at a time, a node that is 10 ms away would receive at most 100 chunks of 1 MiB per
-/// second.
+/// How many files of a snapshot are sent at once; the value is an estimate. With one file at a time, a node that is 10
+/// ms away would receive at most 100 chunks of 1 MiB per second.
 pub(crate) const CONCURRENT_SNAPSHOT_FILES: usize = 4;
 
 /// The id and address of the node to call.
@@ -176,7 +177,8 @@ impl SharedClusterId {
         self.0.read().0
     }
 
-    /// It changes only when the node first joins its cluster.
+    /// The cluster's generation, which each disaster recovery raises. In a running node it changes only when the node
+    /// first joins its cluster.
     pub fn generation(&self) -> Generation {
         self.0.read().1
     }

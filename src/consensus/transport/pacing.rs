@@ -29,12 +29,12 @@ use ringmaster_domain::NodeId;
 const ENTRIES_LAG: Duration = Duration::from_millis(20);
 /// How long a new commit index is delayed. With 10 ms for both delays, 16 writers were 8 % slower.
 const COMMIT_LAG: Duration = Duration::from_millis(40);
-/// The leak interval of a leaky bucket (an estimate): the leader is under load if entries arrive more often than this
-/// for longer than a burst. Without load, delays gain nothing.
+/// The leader counts as under load if entries keep arriving more often than once per this interval (an estimate). A
+/// leaky bucket measures this, and tolerates a burst of `BURST` entries. Without load, delays gain nothing.
 const LOAD_INTERVAL: Duration = Duration::from_millis(10);
 const BURST: u32 = 32;
-/// An append that carries only a commit index waits this long for entries, which would otherwise have to wait for its
-/// response.
+/// An append that carries only a commit index waits this long, so that new entries can go with it. If it were sent at
+/// once, they would have to wait for its response.
 const PIGGYBACK_DELAY: Duration = Duration::from_millis(1);
 /// A follower counts as serving reads for between half and all of this time after a read. An estimate.
 const READER_WINDOW: Duration = Duration::from_secs(1);
@@ -112,7 +112,8 @@ struct PacedAppends<S> {
 impl<S: Stream<Item = AppendRequest> + Unpin> PacedAppends<S> {
     async fn next(&mut self) -> Option<AppendRequest> {
         let (pacer, follower, (reported_commit, due)) = (&*self.pacer, self.follower, self.reported_commit);
-        // Raft has not counted this follower's response yet, so a commit shows that the quorum did not need it.
+        // Raft has not counted this follower's last response yet. If the entries are already committed, the quorum did
+        // not need this follower, so its next append can wait.
         if let Some(due) = self.next_entries
             && Some((pacer.committed)()) >= self.last_sent
         {

@@ -1,7 +1,9 @@
-//! The redundancy audit: a paced scan of all extents in this node's own state.
+//! The redundancy audit: a paced scan of all extents (the sections of files that are replicated as a unit) in this
+//! node's own state. The result of a scan is called a measurement.
 //!
-//! Every node scans, so that it can report health without a leader. The leader also starts the sweep that repairs or
-//! queues under-replicated extents which nothing else would find.
+//! Every node scans, so that it can report health without a leader. If the scan finds under-replicated extents that are
+//! not queued for repair, the leader also starts a sweep, a background pass over all extents that repairs or queues
+//! them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +26,8 @@ const TICK: Duration = Duration::from_millis(500);
 /// is unknown, and otherwise a twentieth.
 const URGENT_PAUSE: u32 = 1;
 const ROUTINE_PAUSE: u32 = 19;
-/// A page that waited for a stalled disk must not delay the next one many times as long.
+/// The longest pause after a page. Without this limit, the time that a page waited for a stalled disk would be
+/// multiplied into a very long pause.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// The delay after an error, and the initial delay between sweeps that leave unqueued extents behind.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -115,7 +118,8 @@ impl RedundancyAudit {
         }
     }
 
-    /// Starts the sweep for copies, which exists at every schema and survives a change of leader.
+    /// On the leader, starts a sweep if the last scan found under-replicated extents that are not queued for repair. It
+    /// uses `SweepKind::Copies`, which every schema supports and which survives a change of leader.
     async fn queue_findings(&mut self) -> ApiResult<()> {
         if !self.node.last_measurement().is_some_and(|last| last.has_unqueued()) {
             (self.next_sweep, self.sweep_delay) = (Instant::now(), RETRY_DELAY);
@@ -129,7 +133,8 @@ impl RedundancyAudit {
         }
         let kind = SweepKind::Copies;
         if self.node.handle().read_local_as(QueryKind::Job, move |store| query::is_sweeping(store, kind)).await? {
-            // The sweep's end outdates the measurement, so what it leaves behind is found by the next scan.
+            // A sweep is already running. Its end invalidates the measurement, so a new scan will find any extents that
+            // it has missed.
             self.next_sweep = Instant::now() + RETRY_DELAY;
             return Ok(());
         }

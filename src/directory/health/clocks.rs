@@ -1,4 +1,4 @@
-//! The measured offsets of the other nodes' clocks, and the agreed time derived from them.
+//! The measured offsets of the other nodes' clocks, and the agreed time, which is the median of all nodes' clocks.
 
 use std::collections::BTreeMap;
 

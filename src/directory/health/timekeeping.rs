@@ -10,7 +10,8 @@
 //! last offset of an unresponsive node stays in use, so a failure does not shift it either. File servers receive the
 //! time in each heartbeat response.
 //!
-//! Locks, sessions and holds use `ClusterTime` instead, which is replicated and unaffected by wall clock changes.
+//! Lifetimes in the replicated state, such as those of locks and sessions, use `ClusterTime` instead, which is
+//! replicated and unaffected by wall clock changes.
 
 use std::time::Duration;
 

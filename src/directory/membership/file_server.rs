@@ -10,7 +10,7 @@ pub struct FileServerCaller {
     pub(super) node: SharedNode,
     uuid: ServerUuid,
     key: PublicKey,
-    /// Its `server.machine`; empty if it sent none.
+    /// The server's `server.machine` setting, which names its host; empty if it sent none.
     pub(super) machine: String,
     /// The path of its data directory, if it sent one.
     pub(super) disk: Option<String>,

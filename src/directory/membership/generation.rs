@@ -1,6 +1,7 @@
-//! Compares this node's generation with those of the file servers, and stops a node that a recovery has replaced.
+//! Compares this node's generation with those of the file servers, and stops a node that a disaster recovery has
+//! replaced. Each recovery raises the cluster's generation; competing recoveries create rival generations.
 //!
-//! A probe also carries this node's generation, so after a recovery it is what moves the file servers over.
+//! A probe also carries this node's generation, which is how file servers learn the new one after a recovery.
 
 use std::time::Duration;
 
@@ -61,7 +62,7 @@ pub(crate) async fn watch(node: SharedNode) {
 }
 
 /// Probes the file servers that send no heartbeats here; those that do are of this node's generation. Stops the node if
-/// one is of a newer generation, or if a rival holds at least as many of them as this node's generation does.
+/// one is of a newer generation, or if rival generations exist and have at least as many file servers as this node's.
 pub(crate) async fn compare(node: &SharedNode) {
     let Ok(servers) = node.handle().read_local_as(QueryKind::Job, |store| query::servers(store)).await else { return };
     let (live, silent): (Vec<Server>, Vec<Server>) =

@@ -1,4 +1,6 @@
-//! Compares a file server's inventory with the index and resolves the differences.
+//! Compares a file server's inventory (the list of the copies that it stores) with the index, and resolves the
+//! differences. An orphan is a copy of a blob that the index does not reference at all. A stray is a copy of a blob
+//! that the index lists only on other servers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +24,7 @@ use ringmaster_protocol::blob::MAX_INVENTORY_ITEMS;
 use ringmaster_protocol::inventory::{InventoryReport, InventoryResponse, InventorySum, InventorySumResponse};
 use ringmaster_protocol::problem::Code;
 
-/// Copies that one read compares.
+/// The number of copies that one read of the index compares, called a window.
 const WINDOW: usize = 1_000;
 /// The most windows compared per report. The server is asked to report the remainder again.
 const MAX_WINDOWS: usize = 10;
@@ -32,8 +34,9 @@ const MAX_CONCURRENT_CHECKS: usize = 16;
 const STRAY_BUDGET: Duration = Duration::from_secs(10);
 
 impl FileServerCaller {
-    /// Compares the sum of what the server holds in a range with that of the records. The read is linearizable, because
-    /// a node that lags behind would agree with a server that has lost its newest copies.
+    /// Compares the number and checksum of the copies that the server holds in a range of blob ids with those that the
+    /// index lists for it. The read is linearizable, because a node that lags behind would agree with a server that has
+    /// lost its newest copies.
     ///
     /// # Errors
     /// When the server is not known, or there is no leader.
@@ -132,7 +135,9 @@ async fn classify(node: &SharedNode, report: &InventoryReport, copies: Vec<CopyA
     Ok(classified.await?)
 }
 
-/// Quarantines `orphans`, and marks those that are older than this node's run. Returns how many were not listed yet.
+/// Puts `orphans` into quarantine, where they are kept before deletion. Those stored before this node's uninterrupted
+/// uptime are marked, because an unnoticed rollback of the index may have lost their files. Returns how many were not
+/// in quarantine yet.
 async fn quarantine(
     node: &SharedNode,
     server_id: ServerId,
@@ -143,13 +148,15 @@ async fn quarantine(
     let run_ms = node.continuity.observe(&node.clock, era);
     let (recent, older): (Vec<_>, Vec<_>) = orphans.into_iter().partition(|orphan| {
         let position = held.binary_search_by_key(&orphan.blob_id, |item| item.blob_id).ok();
-        // A copy without a date has lost its checksums too, so no index could use it.
+        // A copy without a date is not marked. It has lost its checksums too, so even a restored index could not use
+        // it.
         position.and_then(|at| held[at].copy.as_ref()).is_none_or(|copy| u128::from(copy.age_ms) < run_ms)
     });
     Ok(node.quarantine(server_id, &recent, false).await? + node.quarantine(server_id, &older, true).await?)
 }
 
-/// Starts to adopt or condemn strays, in tasks that outlive the request because verifying a large copy takes long.
+/// Starts a task for each stray, which either adds it to the index or schedules it for deletion. The tasks outlive the
+/// request, because verifying a large copy takes long.
 ///
 /// If there is no time to start all of them, returns the last blob that was started.
 async fn settle_strays(node: &SharedNode, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult<Option<BlobId>> {
@@ -204,8 +211,9 @@ fn read_report(report: &InventoryReport) -> ApiResult<(BlobRange, Vec<ReportedBl
     }
     let held = report.items.iter().map(|item| ReportedBlob {
         blob_id: item.blob_id,
-        // A copy dated far in the future was stored while the clock was wrong, and must not stay until that date. The
-        // age only spares uploads in flight a retry: the log orders their commits and the quarantine.
+        // The age is an absolute difference, because a copy dated far in the future was stored while the clock was
+        // wrong, and must not be kept until that date. A wrong age is safe and at worst makes an upload in flight
+        // retry, because the Raft log decides whether its commit or the quarantine comes first.
         copy: item.copy.as_ref().map(|copy| ReportedCopy {
             copy_id: copy.copy_id,
             age_ms: report.now_wall_ms.abs_diff(copy.stored_at_wall_ms),

@@ -11,14 +11,16 @@ use ringmaster_protocol::join::{JoinRequest, JoinResponse, JoinTokenError};
 use ringmaster_protocol::problem::Code;
 use ringmaster_trust::{AuthenticatedPeer, MemberIdentity};
 
-/// A process has at most 64 disks. Without this limit, one server could fill the table of keys.
+/// How many further disks one join token admits after the first, since a process has at most 64 disks. Without this
+/// limit, one server could fill the table of keys.
 const MAX_EXTRA_DISKS: u128 = 63;
 
 /// Issues a certificate for a registered key, or for a new key with a join token. A certificate is useless without the
 /// private key, so a server can replace an expired one with the same call, whatever its clock says.
 ///
-/// One token admits all disks of a process: until it expires, the file server that has used it may bring further ones
-/// with it, by making this call with its own certificate (`caller`). For anybody else the token stays used up.
+/// Each disk of a process is a file server of its own, and one token admits all of them. Until the token expires, the
+/// server that has used it may register further disks by making this call with its own certificate (`caller`). For any
+/// other caller the token stays used up.
 ///
 /// # Errors
 /// When the key is not registered and the token does not admit it.
@@ -27,7 +29,8 @@ pub async fn join(
     request: JoinRequest,
     caller: Option<AuthenticatedPeer>,
 ) -> ApiResult<JoinResponse> {
-    // The response contains the key that verifies capabilities, which derives from the data key.
+    // The cluster's data key must be loaded, because the response contains a key derived from it. The file server uses
+    // that key to verify capabilities (signed permissions to access blobs).
     node.secrets.require_data_key()?;
     let (uuid, secrets) = (request.uuid, node.secrets.current());
     let known = node.handle().read(move |store| query::member_key(store, uuid)).await?;
@@ -56,7 +59,8 @@ pub async fn join(
             && token.replaces.is_none()
             && node.handle().read(move |store| query::member_key(store, sponsor)).await? == Some(key)
         {
-            // This succeeds as a retry if the sponsor has used the token, and is rejected if another server has.
+            // Check that the token belongs to the calling server (`sponsor`) by admitting that server again. This
+            // succeeds as a retry if it has used the token, and is rejected if another server has.
             node.command(command::AdmitKey { uuid: sponsor, key, ..command.clone() }.into()).await?;
             admit_disk(node, command).await?;
         } else {
@@ -75,7 +79,8 @@ pub async fn join(
     })
 }
 
-/// The index records one user for each token, so each further disk takes the first unused id that is derived from it.
+/// Admits a further disk with a token that is already used. The index allows only one file server per token id, so the
+/// disk takes the first unused id in a series derived from the token.
 async fn admit_disk(node: &SharedNode, command: command::AdmitKey) -> ApiResult<()> {
     let numbered = |number| command::AdmitKey { token: token_for_disk(command.token, number), ..command.clone() };
     for number in 1..MAX_EXTRA_DISKS {

@@ -1,4 +1,4 @@
-//! Tells an operator who knows only a node's HTTP URL where the node accepts members.
+//! Gives a node's peer URL, at which it accepts calls from cluster members, to an operator who knows only its HTTP URL.
 
 use crate::node::SharedNode;
 use ringmaster_protocol::member_url;

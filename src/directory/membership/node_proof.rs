@@ -24,8 +24,8 @@ pub fn node_proof(node: &DirectoryNode, challenge: &str) -> Option<String> {
     Some(NodeProofStatement { cluster_id: &cluster_id, origin: &origin, challenge }.sign(&signing_key(node)?))
 }
 
-/// Derived from the data key, so it lasts as long as sessions do: `key-rotate` keeps it, and `key-rotate --stolen`
-/// replaces it.
+/// The key that signs the proofs. It is derived from the cluster's data key, so it stays valid as long as user sessions
+/// do: `key-rotate` keeps it, and `key-rotate --stolen` replaces it.
 fn signing_key(node: &DirectoryNode) -> Option<SigningKey> {
     node.secrets.require_data_key().ok()?;
     Some(SigningKey::from_seed(&node.data_key().derive("node proof")))

@@ -34,7 +34,8 @@ impl FileServerCaller {
                 "the URL and the zone are limited to 1,024 bytes: shorten server.advertise or server.zone",
             ));
         }
-        // A retry cannot succeed, so use the error code that makes the file server stop.
+        // Retrying cannot fix a `Forbidden` error, so report it as an invalid request, which makes the file server stop
+        // retrying.
         self.authenticate(request.uuid).await.map_err(|error| match error.code {
             Code::Forbidden => ApiError::invalid(error.detail),
             _ => error,
@@ -209,8 +210,9 @@ async fn check_unique_identity(node: &SharedNode, request: &RegisterRequest) -> 
     Ok(())
 }
 
-/// A node that knows only the first schema reaches one disk at each URL, so further disks wait until the upgrade is
-/// complete.
+/// Rejects a new file server that shares its URL with a running one while the cluster is at schema 1. A directory node
+/// that supports only that schema can reach just one file server per URL, so the further disks of a process must wait
+/// until the upgrade is complete.
 async fn check_reachable_by_all(node: &SharedNode, request: &RegisterRequest) -> ApiResult<()> {
     if node.handle().schema() >= Schema::SECOND {
         return Ok(());

@@ -1,5 +1,5 @@
-//! Restores a backup into a new cluster. `apply` validates the rows and their order; this module stores the data
-//! through the normal write path.
+//! Restores a backup into a new cluster. The state machine validates the index rows and their order. This module stores
+//! each *content* (the bytes of a file version) through the normal write path.
 
 use futures_util::future::BoxFuture;
 

@@ -1,4 +1,5 @@
-//! Delivers the events of one bucket to one target, one at a time and in order.
+//! Delivers the events of one bucket to one target (a webhook), one at a time and in order. The events come from the
+//! change feed of the bucket's owner. The *position* is the number of the next event to deliver.
 
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ use ringmaster_domain::{Fault, FileId, ReadStore, UserId, command};
 
 /// Events per read of the feed.
 const PAGE: usize = 256;
-/// The shortest interval between two commits of the position, and so about the span that a new leader repeats.
+/// The shortest interval between two commits of the position. A new leader resumes from the committed position, so it
+/// resends the events of about this much time.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 /// The number of skipped events that triggers a commit of the position. It is well below the capacity of a feed.
 const SAVE_SKIPPED: u64 = 1000;

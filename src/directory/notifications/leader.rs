@@ -14,7 +14,8 @@ use ringmaster_platform::task;
 
 /// How soon a new rule or a new leader starts to deliver.
 const TICK: Duration = Duration::from_millis(500);
-/// A node without webhooks looks for rules only to report that it cannot serve them.
+/// The polling interval of a node without configured webhooks. It is long because such a node can only report that it
+/// cannot deliver the notifications.
 const UNCONFIGURED_TICK: Duration = Duration::from_secs(60);
 
 /// Runs until it is aborted.

@@ -51,9 +51,9 @@ struct FleetMember {
     machine: String,
     is_up: bool,
     is_eligible: bool,
-    /// Suspect, or with a disk that refuses writes.
+    /// Whether the server does not respond to this node, or its disk refuses writes.
     is_unfit: bool,
-    /// Unfit, or failing repeatedly.
+    /// Whether the server is unfit, or has failed repeatedly and returned only recently.
     is_unreliable: bool,
     /// Free bytes, if the server has reported them recently.
     free_space: Option<u64>,
@@ -176,7 +176,8 @@ impl FleetSnapshot {
         let eligible = eligible.filter(|member| !spec.excluded.contains(&member.address.server_id));
         let space = eligible.map(|member| (member.address.server_id, member.free_space)).collect();
         let small = space::too_small(&space, spec.size_hint, self.copies)?;
-        // For a file of unknown size this is only a preference, which must not cost a machine that `min_copies` needs.
+        // For a file of unknown size, avoiding servers with little space is only a preference. Ignore it if it would
+        // leave fewer machines than `min_copies` requires.
         let is_left = |member: &FleetMember| {
             let id = member.address.server_id;
             member.is_eligible && !spec.excluded.contains(&id) && !small.contains(&id)
@@ -193,7 +194,8 @@ impl FleetSnapshot {
         }
         let reliable = up().filter(|member| member.is_eligible && !member.is_unreliable);
         let reliable: BTreeSet<&str> = reliable.map(|member| member.machine.as_str()).collect();
-        // For `min_copies` any server is worth a try. Beyond that, only one that responds is better than a second disk.
+        // If `min_copies` needs another machine, try any server there. If only `copies` needs one, prefer an unreliable
+        // server to a second disk of the same machine, provided that it responds and accepts writes.
         let is_required = self.required_machines > 1 && reliable.len() < self.required_machines;
         let is_avoided = |member: &&FleetMember| {
             let is_wanted = is_required || (!member.is_unfit && reliable.len() < self.copies);
@@ -215,8 +217,8 @@ mod tests {
     use super::*;
     use ringmaster_domain::{ClusterTime, ServerUuid};
 
-    /// The servers that two copies avoid. Each disk is its machine's letter, with `!` if it is unfit and `?` if it is
-    /// unsteady.
+    /// The ids of the servers that are excluded when two copies are placed. Each disk is written as its machine's
+    /// letter, with `!` if it is unfit and `?` if it has failed repeatedly.
     fn avoided(disks: &[&str], required_machines: usize) -> Vec<u64> {
         let member = |(disk, id): (&&str, u64)| FleetMember {
             address: address(&Server::new(ServerId(id), ServerUuid(id.into()), ClusterTime(0))),

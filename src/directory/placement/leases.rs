@@ -1,4 +1,5 @@
-//! Requests placements for uploads from the leader's [`PlacementAllocator`], and maintains their leases.
+//! Requests placements for uploads from the leader's [`PlacementAllocator`], and maintains their leases. A lease makes
+//! the leader count an uncommitted upload towards the load of its file servers.
 
 use std::sync::Arc;
 use std::time::Duration;

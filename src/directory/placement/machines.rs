@@ -32,7 +32,8 @@ impl DirectoryNode {
         }
     }
 
-    /// Why no write can reach `min_copies` now, with what to do.
+    /// If too few machines accept files to satisfy `min_copies`, returns a message that explains this and suggests
+    /// remedies.
     pub(crate) fn writes_refused(&self, ring: &RingSnapshot) -> Option<String> {
         let (accepting, required) = (ring.machines(Server::is_eligible), ring.required_machines);
         if required <= 1 || accepting >= required {

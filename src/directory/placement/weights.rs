@@ -6,7 +6,8 @@ use ringmaster_domain::ServerId;
 use ringmaster_domain::placement::BalanceMetric;
 use ringmaster_domain::rows::Server;
 
-/// The rule for both placement and rebalancing, which would otherwise undo each other.
+/// The metric by which file servers are balanced. Placement and rebalancing must use the same one, or they would undo
+/// each other's work.
 ///
 /// The disks of one machine often differ in size, so placement follows space as soon as any process has several disks.
 /// They are recognised by their shared URL. `servers` must be sorted by id.

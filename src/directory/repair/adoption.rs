@@ -1,7 +1,9 @@
-//! Stray copies: an inventory has found a copy of a blob that a record names only on other file servers.
+//! Handles stray copies. A copy is *stray* if an inventory finds it on a file server, but the extent's record in the
+//! index lists only copies on other servers.
 //!
-//! Usually a repair made it and lost its commit. But if the index is older than the disks, it may be the last copy. So
-//! it is condemned only after enough named copies have been read and verified; otherwise it is added to the record.
+//! Usually a repair created the copy and failed to commit it. But if the index is older than the disks, it may be the
+//! last copy. It is therefore *condemned* (marked as garbage) only after enough listed copies have been read and
+//! verified. Otherwise it is *adopted* (added to the record).
 
 use anyhow::anyhow;
 
@@ -53,7 +55,7 @@ pub(crate) async fn settle(node: &SharedNode, stray: CopyAt, at: ExtentAt) -> an
     let received_at = node.handle().cluster_time();
     let receipt = Receipt { server_id: copy.server_id, epoch: copy.epoch, copy_id: copy.copy_id, received_at };
 
-    // The report has changed the record's revision.
+    // Read the record again, because reporting bad copies changes its revision.
     let (Some(extent), ..) = node.handle().read(read).await? else { return Ok(()) };
     let (damaged, others): (Vec<Replica>, Vec<Replica>) = extent.replicas.iter().partition(|replica| replica.damaged);
     let mut slots: Vec<ReplicaSlot> = others.iter().map(|replica| ReplicaSlot::Kept(replica.server_id)).collect();

@@ -1,7 +1,7 @@
 //! Batches repair results into few log entries: results that arrive during one commit form the next.
 //!
-//! While repair yields to users, commits are spaced out, because each costs every directory node a sync. Last copies do
-//! not wait.
+//! While repair is throttled in favour of user traffic, commits are spaced out, because each costs every directory node
+//! a sync. The repair of an extent with at most one valid copy is committed without this delay.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Tells whether a node has run without interruption since a copy was stored.
 //!
-//! A rollback of the last few seconds leaves no trace in the log positions, so its orphans look like those of a crash.
-//! A node that was running all the time is the evidence that the index has not lost their files.
+//! If the directory's disks are rolled back by only a few seconds, comparing log positions with the file servers does
+//! not detect it. The blobs of the lost files then look like the harmless orphans that a crash leaves. But if this node
+//! has been running since a blob was stored, no such rollback can have removed its file from the index.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ impl UptimeTracker {
             *start = now;
             return 0;
         }
-        // The era rises when an admin accepts a rollback, which covers all older copies.
+        // The era is a counter that rises when an admin accepts a rollback. That acceptance applies to orphans of any
+        // age.
         if now.era > start.era { u128::MAX } else { elapsed_ms }
     }
 }

@@ -133,7 +133,7 @@ impl DirectoryNode {
                 |orphan: &command::OrphanCopy| CopyAt { server_id, blob_id: orphan.blob_id, copy_id: orphan.copy_id };
             return self.condemn_copies(&orphans.iter().map(copy).collect::<Vec<_>>()).await;
         }
-        // Until every node knows the quarantine, orphans stay where they are.
+        // Quarantine needs schema 2. Until all nodes are upgraded, orphans are left alone.
         if self.handle().schema() < Schema::SECOND {
             return Ok(0);
         }

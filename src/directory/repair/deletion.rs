@@ -30,7 +30,8 @@ impl DeletionIntent {
                 for id in server_ids.iter().copied().map(ServerId) {
                     let is_in_use = query::server(store, id)?.is_some_and(|server| !server.is_empty());
                     if is_in_use || query::is_needed_by_backup(store, id)? {
-                        // Not a contradiction: the drain may have been cancelled since the asking node's read.
+                        // Abstain, because `Named` would turn safe mode on although the nodes need not disagree: the
+                        // drain may have been cancelled since the requesting node's read.
                         return Ok(DeletionVerdict::Abstain);
                     }
                 }
@@ -49,7 +50,8 @@ impl DeletionIntent {
                     match query::copy_state(store, copy)? {
                         CopyState::Referenced => return Ok(DeletionVerdict::Named),
                         CopyState::Unknown => verdict = DeletionVerdict::Abstain,
-                        // Not a contradiction: a server may have failed since the batch was planned.
+                        // Abstain, because the nodes need not disagree: a server may have failed since the batch was
+                        // planned, so that the copy is needed again.
                         CopyState::Garbage if judge.needed_by(store, copy)?.is_some() => {
                             verdict = DeletionVerdict::Abstain
                         }

@@ -1,9 +1,9 @@
 //! The duty cycle by which repair shares a disk with users: one small step at a time, and then a rest.
 //!
-//! The rest follows from how long recent steps took, so a slow, throttled or busy disk gets less repair without any
-//! setting. It follows from the *slowest* of them, because a disk with an IOPS quota is fast until the quota is spent
-//! and then stalls everybody: an average would spend the quota again at once. Under a light load, only a part of the
-//! rest is taken.
+//! The length of the rest depends on how long recent steps took, so a slow, throttled or busy disk gets less repair
+//! without any setting. The *slowest* recent step is used, because a disk with an IOPS quota is fast until the quota is
+//! spent and then stalls all requests. A rest based on the average would be so short that repair would exhaust the
+//! quota again. Under a light load, the rest is shortened.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ pub(super) const LONGEST_CYCLE: Duration = Duration::from_secs(1);
 const DECAY_TIME: Duration = Duration::from_secs(3);
 /// An SSD with spare capacity finishes a step well within this time.
 const SLOW_STEP: Duration = Duration::from_millis(20);
-/// How long a disk counts as slow after such a step. Finding out again can stall users for 100 ms, which is under 1 %
-/// of this.
+/// How long a disk counts as slow after a step that exceeded `SLOW_STEP`. Repair then speeds up again. If the disk is
+/// still slow, that can stall users for 100 ms, which is under 1 % of this period.
 const SLOW_FOR: Duration = Duration::from_secs(30);
 /// The shortest cycle of a slow disk. A step takes about five operations, so this is a sixth of a disk with 150 a
 /// second.

@@ -19,15 +19,16 @@ use ringmaster_protocol::batch::MAX_COPIES;
 const MAX_IN_FLIGHT: usize = 2 * MAX_COPIES;
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Deletes one batch of copies from a file server and records which are gone. The server must not have seen a later log
-/// position, and a quorum must confirm the batch. After a deletion without a response, the rest waits for the next
-/// round.
+/// Deletes one batch of copies from a file server and records which are gone. It first checks that the server's stored
+/// log position reveals no rollback of the directory, and that a quorum confirms the batch. If the server stops
+/// responding, the remaining copies wait for the next round.
 pub(super) async fn erase(node: SharedNode, server_id: ServerId, copies: Vec<CopyAt>) -> anyhow::Result<()> {
     let server = node.handle().read_local_as(QueryKind::Job, move |store| query::server(store, server_id)).await?;
     let Some(to) = server.as_ref().map(address) else { return Ok(()) };
     super::rewind::check(&node, &to).await?;
     node.confirm_deletion(DeletionIntent::garbage(server_id, &copies)).await?;
-    // A periodic exchange may overtake this position. The server then refuses, and the next round deletes the copies.
+    // Each deletion carries this log position. If `rewind::watch` sends the server a later one meanwhile, the server
+    // refuses the deletions, and the next round retries them.
     let position = super::rewind::position(&node).await?;
     let deletions = copies.into_iter().map(|copy| {
         let call = node.blobs.erase(&to, (copy.blob_id, copy.copy_id), position);

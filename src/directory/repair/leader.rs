@@ -1,7 +1,7 @@
 //! The leader's loop for background maintenance. Time-based expiry is handled by `expiry`.
 //!
 //! ```text
-//! forever: wait for a tick, a change of leader, or a finished task
+//! forever: wait for a tick or a finished task
 //!          if this node leads: plan(state) → tasks → propose their results
 //! ```
 //!

@@ -1,9 +1,9 @@
 //! The leader's job that enforces lifecycle rules.
 //!
-//! Each bucket with rules gets a pass four times a day, starting at midnight in UTC, and when its settings or the
-//! leader change. Buckets take turns, so a large one does not hold up the others. One command is in flight at a time,
-//! and `apply` judges each item again, so nothing here has to be current. A step that finds nothing is normally not
-//! proposed.
+//! Each bucket with rules is scanned in a *pass* four times a day, starting at midnight in UTC, and when its settings
+//! or the leader change. Buckets take turns, so a large one does not delay the others. One command is in flight at a
+//! time. The scan may read stale state, because the state machine checks each item again. A step of the scan that finds
+//! nothing is normally not proposed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -85,7 +85,7 @@ async fn round(node: &SharedNode, passes: &mut BTreeMap<FileId, LifecyclePass>) 
             let has_replicated_cursor = position.cursor.is_some();
             LifecyclePass { position, period, is_finished: false, has_replicated_cursor, steps_unrecorded: 0 }
         });
-        // A pass that is not put back continues from the replicated cursor.
+        // If the turn fails, the pass is dropped, and the next round resumes from the replicated cursor.
         if turn(node, &mut pass).await? {
             is_busy |= !pass.is_finished;
             passes.insert(id, pass);

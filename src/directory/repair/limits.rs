@@ -8,12 +8,12 @@
 //! bucket for minutes and block urgent repairs. It instead takes a *lane* at each server, which is a fixed share of the
 //! bandwidth, and small copies use the remainder.
 //!
-//! If `replication.server_bandwidth` fixes the rate, last copies get several times as much. Otherwise the rate depends
-//! on the clients' load:
+//! An extent with at most one valid copy is called a *last copy*. If `replication.server_bandwidth` fixes the rate,
+//! last copies get several times that rate. Otherwise the rate depends on the clients' load:
 //!
 //! - Idle servers share the cluster's bandwidth, so their disks set the pace.
-//! - Last copies are repaired as if all servers were idle, because the next failure would lose them. The file servers
-//!   also reserve time for these calls.
+//! - Last copies are repaired as if all servers were idle, because the next failure would lose them. File servers also
+//!   keep user traffic from starving these repairs.
 //! - Other work *yields* in proportion to the load. Its bandwidth shrinks, and small copies run in the steps of a
 //!   [`DutyCycle`], since their cost is disk operations and not bytes.
 //!
@@ -42,8 +42,8 @@ const SLOTS_PER_CALL: u64 = 4;
 /// The slots of an unbatched call that bandwidth does not throttle. Dozens of such calls would slow a lane on the same
 /// disk until it times out.
 const SLOTS_PER_FAST_CALL: u64 = 32;
-/// The size of a step, which costs its target one round of syncs: one copy with a file of its own, or up to 1 MiB of
-/// packed ones.
+/// The slots in one duty cycle step, which costs the target server one round of syncs. A step holds either one copy
+/// that is stored in its own file, or up to 1 MiB of copies that are stored in a pack.
 const SLOTS_PER_STEP: u64 = SLOTS_PER_FAST_CALL;
 /// A batched copy takes one slot per this many bytes, which this node buffers in memory.
 const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_PER_CALL;
@@ -226,8 +226,9 @@ impl RepairLimiterInner {
         let mut next: Option<Instant> = None;
         let mut state = self.lock();
         let (mut granted, idle_weight) = (Vec::new(), state.idle_weight(&self.settings));
-        // The most urgent class that waits for a step at each server. The rests of two servers seldom end together, so
-        // less urgent work would otherwise always get one of them first.
+        // The most urgent priority class that waits for a duty cycle step at each server. A transfer needs two servers,
+        // whose rest periods seldom end together. Without this claim, less urgent work would always take the server
+        // that becomes free first.
         let mut claims = BTreeMap::new();
         for (key, mut waiting) in std::mem::take(&mut state.waiting) {
             if waiting.sender.is_closed() {
@@ -345,7 +346,8 @@ impl RepairLimiterState {
         }
     }
 
-    /// When all these servers can begin a step, unless `slots` fit into one now.
+    /// The time at which all these servers can begin their next duty cycle step. `None` if each can begin one now, or
+    /// can fit `slots` into a step that is just beginning.
     fn next_step(&self, servers: &[ServerId], slots: u64, now: Instant) -> Option<Instant> {
         let cycles = servers.iter().filter_map(|id| Some((self.duty.get(id)?, self.load(*id))));
         let closed =

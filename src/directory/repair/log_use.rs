@@ -1,11 +1,11 @@
-//! How busy users keep the Raft log. Any file server may share its disk with a directory node, so this load counts for
-//! all.
+//! Measures the load that users put on the Raft log. Any file server may share its disk with a directory node, so
+//! repair assumes at least this load on every file server.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Longer than the pauses of a person who works through a folder.
+/// The period over which activity is measured. It is longer than the pauses of a person who works through a folder.
 const WINDOW: Duration = Duration::from_secs(5);
 /// Proposals within a window that make the log busy. A monitoring probe or a log shipper must not slow compaction.
 const BUSY_PROPOSALS: u64 = 10;

@@ -1,7 +1,8 @@
 //! Extents that wait for a worker, the most urgent first.
 //!
-//! Small and large extents have separate queues and workers, so large extents cannot starve small ones. Likewise, last
-//! copies never wait for the workers of other extents, which may be yielding to clients for minutes.
+//! Small and large extents have separate queues and workers, so large extents cannot starve small ones. Likewise, *last
+//! copies* (extents with at most one valid copy) never wait for the workers of other extents, which user traffic may
+//! slow for minutes. A small extent in flight occupies one to four *slots*, depending on its size.
 
 use std::collections::{BTreeMap, BTreeSet};
 

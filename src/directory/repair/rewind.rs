@@ -1,8 +1,10 @@
 //! Detects a directory whose disks were all restored to an earlier state, by comparing log positions with file servers.
 //!
-//! A file server stores the highest position that it was sent. The leader asks for it, records the next position in the
-//! log, and only then sends that. A server that holds more than its record turns safe mode on. The record of an absent
-//! server stands still, so it reveals a rollback whenever it returns, however far the log has grown meanwhile.
+//! Each file server stores the highest log position that it was sent, and the index keeps a *record* of that position
+//! for each server. The leader reads the server's position, commits a record of the next one, and only then sends that.
+//! A server can therefore be ahead of its record only after a rollback, and safe mode is then turned on. The record of
+//! an absent server does not advance, so the server reveals a rollback whenever it returns, however far the log has
+//! grown meanwhile.
 //!
 //! Without a record, as at schema 2, the server's position is compared with the end of the log.
 
@@ -20,8 +22,8 @@ use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{ReadStore, Schema, ServerId, command, query, safe_mode};
 use ringmaster_protocol::safe_mode::LogPosition;
 
-/// A rollback by less than this may go unnoticed here; `continuity` protects its copies.
-/// Each new position costs a log entry, and a sync per file server.
+/// The interval between position updates. Each update costs a log entry, and a sync per file server. A rollback by less
+/// than this may go unnoticed here; the `continuity` module protects the copies of the files that it loses.
 const PERIOD: Duration = Duration::from_secs(2);
 /// How soon the first change after a pause is noticed.
 const IDLE_PERIOD: Duration = Duration::from_millis(250);
@@ -30,10 +32,10 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_CONCURRENT_EXCHANGES: usize = 32;
 
-/// Changes when there is something new that a rollback could lose. The log index would not do, because recording it
-/// raises it.
+/// A summary of the cluster's state that changes when there is something new that a rollback could lose. The log index
+/// is unsuitable, because recording a position appends a log entry, so the cluster would never appear idle.
 #[derive(Default, PartialEq, Eq)]
-struct ClusterActivity {
+struct ActivityFingerprint {
     schema: Schema,
     era: u64,
     user_proposals: u64,
@@ -43,11 +45,12 @@ struct ClusterActivity {
 /// The servers that have confirmed a position since the activity last changed.
 #[derive(Default)]
 struct ConfirmedServers {
-    activity: ClusterActivity,
+    activity: ActivityFingerprint,
     servers: BTreeSet<ServerId>,
 }
 
-/// Looks for a rollback before a starting node serves clients, so that it issues no id of the lost history.
+/// Checks for a rollback before a starting node serves clients, so that it does not reuse ids that were issued in the
+/// lost part of the log.
 pub(crate) async fn check_at_startup(node: &SharedNode) {
     if let Ok(own) = position(node).await {
         node.continuity.observe(&node.clock, own.era);
@@ -71,17 +74,20 @@ pub(super) async fn watch(node: SharedNode) {
     }
 }
 
-/// Returns whether no server was due.
+/// Updates the position on the servers that have not confirmed one since the last activity. Returns true if there were
+/// no such servers.
 async fn round(node: &SharedNode, confirmed: &mut ConfirmedServers) -> anyhow::Result<bool> {
     let user_proposals = node.handle().user_proposals();
     let read = |store: &dyn ReadStore| {
         Ok((query::servers(store)?, safe_mode::sent_positions(store)?, safe_mode::is_rolled_back(store)?))
     };
     let (servers, records, is_rolled_back) = node.handle().read_local(read).await?;
-    // In this order, so that a position that is sent without a record precedes every record.
+    // Read the position before the schema. Below schema 3, the position is sent without being recorded. This order
+    // ensures that such a position predates the upgrade to schema 3, so it cannot exceed a later record and be mistaken
+    // for a rollback.
     let (own, schema) = (position(node).await?, node.handle().schema());
     let bytes_by_server = servers.iter().map(|server| (server.server_id, server.bytes)).collect();
-    let activity = ClusterActivity { schema, era: own.era, user_proposals, bytes_by_server };
+    let activity = ActivityFingerprint { schema, era: own.era, user_proposals, bytes_by_server };
     if confirmed.activity != activity {
         *confirmed = ConfirmedServers { activity, servers: BTreeSet::new() };
     }
@@ -89,7 +95,8 @@ async fn round(node: &SharedNode, confirmed: &mut ConfirmedServers) -> anyhow::R
     let due: Vec<_> = due.map(address).collect();
     let is_idle = due.is_empty();
     let mut passed = exchange_with_all(node, due, LogPosition::default()).await;
-    // A rolled-back directory leaves the stored positions alone, since the operator may yet bring the newer disks back.
+    // After a rollback, do not update the file servers' positions, because the operator may still bring back the
+    // directory's newer disks.
     if !is_rolled_back {
         let lacks_record = servers.iter().any(|server| !records.contains_key(&server.server_id));
         if schema >= Schema::THIRD && (lacks_record || !passed.is_empty()) {
@@ -139,7 +146,8 @@ async fn exchange(node: &SharedNode, at: &ServerAddress, sent: LogPosition) -> a
     if seen <= highest_sent(node, server_id).await? {
         return Ok(());
     }
-    // This node may only lag behind a newer leader, which a linearizable read rules out.
+    // The server may be ahead merely because this node lags behind a newer leader. Catch up with a linearizable read,
+    // and then compare again.
     let is_reported = node.handle().read(move |store| safe_mode::is_rollback_reported(store, seen.era)).await?;
     let own = highest_sent(node, server_id).await?;
     let is_new_rollback = seen > own && !is_reported;
@@ -154,8 +162,8 @@ async fn exchange(node: &SharedNode, at: &ServerAddress, sent: LogPosition) -> a
     Ok(())
 }
 
-/// The highest position that a file server can hold unless there was a rollback. Earlier eras were accepted by an
-/// operator.
+/// The highest position that a file server can hold unless there was a rollback. A new *era* begins when an operator
+/// accepts a rollback, so every position from an earlier era is allowed.
 async fn highest_sent(node: &SharedNode, server_id: ServerId) -> anyhow::Result<LogPosition> {
     let records = node.handle().read_local(|store| safe_mode::sent_positions(store)).await?;
     let own = position(node).await?;

@@ -30,8 +30,8 @@ use ringmaster_protocol::registration::IDLE_LOAD;
 
 /// The most consecutive batches of one command before the loop continues with other work.
 const MAX_BATCHES: usize = 8;
-/// The most `Reap` batches per pass and reaper; the rest waits for the next pass. Each reaper has one batch in flight,
-/// so users' commands can interleave.
+/// The most `Reap` batches, which clean up deleted entries, that one reaper proposes in sequence. The rest waits for
+/// the next plan. Each reaper has one batch in flight, so users' commands can interleave.
 const MAX_REAP_BATCHES: usize = 64;
 /// The most concurrent `Reap` batches while files are being patched.
 const MAX_REAPERS: i64 = 8;
@@ -315,7 +315,8 @@ impl RepairScheduler {
         true
     }
 
-    /// Plans the next windows and dispatches their tasks. Returns true if it found nothing and more windows remain.
+    /// Plans the next windows (bounded ranges of the scan over the index) and dispatches their tasks. Returns true if
+    /// it found nothing and more windows remain.
     async fn plan_ahead(&mut self) -> anyhow::Result<bool> {
         // A disk that refuses writes cannot delete either, so its garbage waits.
         let refusing = self.node.servers.write_errors().into_keys();
@@ -367,8 +368,8 @@ impl RepairScheduler {
             MaintenanceTask::Propose(command) => self.propose_all(command).await?,
             MaintenanceTask::Mend(candidate) => self.queue.add(candidate, false),
             MaintenanceTask::Walk(mut window) => {
-                // The sweep does not wait for extents that are already queued. A sweep for copies records them as
-                // pending repair instead.
+                // A sweep (a background scan of all extents) does not wait for extents that are already queued. A
+                // `Copies` sweep records them as pending repair instead.
                 let (known, extents) =
                     window.extents.into_iter().partition(|candidate| self.queue.contains(candidate.at));
                 let known: Vec<PendingExtent> = known;
@@ -419,8 +420,9 @@ impl RepairScheduler {
     }
 }
 
-/// Every patch leaves a dead tree, and one batch releases about five deep ones. That outpaces a few writers but not
-/// many, so a backlog gets one batch in flight for each file that is being patched.
+/// Cleans up deleted entries and unused index rows. Every patch of a file leaves the previous tree of its byte ranges
+/// unused, and one batch frees about five deep trees. A single batch in flight keeps up with only a few writers, so a
+/// backlog gets one concurrent batch per patched file, up to `MAX_REAPERS`.
 async fn reap(node: &SharedNode, command: Command) -> anyhow::Result<()> {
     if propose_batches(node, command.clone(), MAX_BATCHES).await? {
         let reapers = 0..node.progress.patched_files.get().clamp(1, MAX_REAPERS);

@@ -1,4 +1,5 @@
-//! Tracks sweeps over all extents. A sweep advances when every extent of its current window is done.
+//! Tracks sweeps, which are background scans over all extents. A sweep handles one *window* (a bounded range of
+//! extents) at a time, and advances when every extent in it is done.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -23,7 +23,8 @@ const BASE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The bounds of the rate, in bytes per second, from which the size-dependent part of the timeout is computed.
 const MAX_ASSUMED_RATE: u64 = 4 * 1024 * 1024;
 const MIN_ASSUMED_RATE: u64 = 64 * 1024;
-/// Older receipts are renewed before the commit, which may itself be delayed.
+/// A receipt is a file server's confirmation that it stores a copy. Receipts older than this are renewed before the
+/// commit, so that they are still valid if the commit is delayed.
 const MAX_RECEIPT_AGE: Duration = Duration::from_secs(60);
 /// How long after a server's return the repair waits for it to become able to verify copies.
 const SETTLING_MS: u64 = 60_000;
@@ -194,8 +195,8 @@ impl RepairWorker {
                 match self.copy_one(repair, to, from.clone(), &[]).await {
                     Ok(copy) => {
                         DirectoryRarePath::DamagedCopiesMerged.reached();
-                        // The copy is not listed in `created`, which is condemned if the commit fails: it is the only
-                        // good copy, and the next round adopts it.
+                        // Do not add the copy to `created`, whose copies become garbage if the commit fails. It is the
+                        // only good copy, and the next round would add it to the record.
                         findings.receipts.push(self.receipt(&copy));
                         findings.bad.retain(|id| *id != copy.server_id);
                         return;
@@ -256,7 +257,8 @@ impl RepairWorker {
         Ok(true)
     }
 
-    /// The client for copying. File servers reserve time for last copies, unless the operator has fixed the rate.
+    /// The client for copying. An extent with at most one valid copy uses the client whose calls file servers protect
+    /// from being starved by user traffic, unless the operator has fixed the repair bandwidth.
     fn blobs(&self, repair: &ExtentRepair) -> &dyn BlobClient {
         let is_reserved = priority(repair).is_last_copy() && !self.node.settings.replication.limits_idle_servers;
         if is_reserved { &*self.node.last_copy_blobs } else { &*self.node.repair_blobs }

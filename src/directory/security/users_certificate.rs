@@ -139,7 +139,7 @@ async fn watch_files(
         if request.is_some() || settled {
             read = now;
             let reading = Arc::clone(&state);
-            // A disk may be slow.
+            // Use a blocking thread, because reading the files may be slow.
             if task::spawn_blocking(move || reading.reload()).await.is_err() {
                 tracing::error!("the certificate reload task failed: this is a bug");
             }
@@ -203,7 +203,7 @@ impl CertificateState {
     }
 }
 
-/// Rounded down, also below 0.
+/// The whole days from `now_ms` until `ends_ms`, rounded towards negative infinity.
 fn days(ends_ms: u64, now_ms: u64) -> Option<i64> {
     Some((i64::try_from(ends_ms).ok()? - i64::try_from(now_ms).ok()?).div_euclid(DAY_MS))
 }

@@ -5,10 +5,10 @@ use crate::node::SharedNode;
 use ringmaster_domain::rows::{AccessKeyRow, Cors};
 use ringmaster_domain::{Fault, ReadStore, ScopedStore, query};
 
-/// The rules of the bucket that `name` means to the holder of `access_key`, or else of the bucket that has published
-/// it.
+/// The CORS rules of the bucket to which `name` resolves for the user of `access_key`. Without a valid key, `name` is
+/// looked up among the bucket names that are published cluster-wide.
 ///
-/// The rules grant no access, so this node's own state is recent enough, and nobody has to prove the key.
+/// The rules grant no access, so this node's local state is recent enough, and the key's secret is not checked.
 ///
 /// # Errors
 /// When the node cannot read its state.

@@ -19,18 +19,18 @@ use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Gauge, Metrics};
 pub enum RequestClass {
     /// Calls of members, operators and monitoring, which are never shed.
     Cluster,
-    /// A few rows, or the beginning of a file.
+    /// Requests that read a few index rows, or open a file for download.
     Reads,
-    /// A commit.
+    /// Requests that commit a change to the index.
     Writes,
-    /// A file's bytes, and a commit.
+    /// Requests that store a file's bytes and then commit a change.
     Uploads,
     /// A response body, until its last byte is read. It holds memory here and at a file server, however slow the client
     /// is.
     Downloads,
-    /// Thousands of rows.
+    /// Requests that may read thousands of index rows.
     Listings,
-    /// A password hash.
+    /// Requests that hash a password.
     Logins,
 }
 
@@ -81,7 +81,7 @@ pub struct LoadShedder {
     link_uploads: Mutex<HashMap<AccessKey, u32>>,
 }
 
-/// Uploads in progress through one link at one node: two for each of four visitors' pages.
+/// The most concurrent uploads through one link at one node. It allows four visitors to upload two files each.
 const MAX_LINK_UPLOADS: u32 = 8;
 
 /// One upload in progress through a link.
@@ -228,7 +228,7 @@ impl Drop for InFlightRequest {
             && let Some(own) = counts.users.get_mut(&user)
         {
             *own -= 1;
-            // A map of all users who ever called would only grow.
+            // Remove users without requests, or the map would grow without bound.
             if *own == 0 {
                 counts.users.remove(&user);
             }

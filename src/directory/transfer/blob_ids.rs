@@ -17,10 +17,10 @@ use parking_lot::Mutex;
 use ringmaster_domain::BlobId;
 use ringmaster_protocol::batch::MAX_COPY_BYTES;
 
-/// The most blobs in a run: about as many as one sum of an inventory covers.
+/// The most blobs in a run. It is about the number of blobs that an inventory compares with one checksum.
 const MAX_RUN_LENGTH: u64 = 1 << 10;
-/// A run's length is the number of ids issued so far divided by this, which ensures at least this many runs. It costs a
-/// repair about 500 seeks per node start.
+/// A run's length is the number of ids issued so far divided by this, which ensures at least this many runs. Each start
+/// of a node thus produces about 500 short runs, each of which costs a later repair one seek.
 const MIN_RUNS: u64 = 64;
 
 #[derive(Debug, Default)]

@@ -33,7 +33,8 @@ impl Weighter<BlobId, Bytes> for BlobWeighter {
 impl BlobCache {
     pub(crate) fn new(max_bytes: u64, metrics: &Metrics) -> Self {
         let expected = usize::try_from(max_bytes / 4096).unwrap_or(usize::MAX);
-        // So few items get a single shard, whose evictions depend neither on the hasher nor on the number of cores.
+        // The simulator expects only 16 items, which gives the cache a single shard. Its evictions then depend neither
+        // on the hasher nor on the number of cores.
         let expected = tuned_count("expected cached blobs", expected, 16..=16);
         let hits =
             metrics.counter("ringmaster_reads_from_memory_total", "Reads of small files served from the node's cache");

@@ -197,8 +197,8 @@ impl BodyHasherShared {
             }
             let RunningHashes { blob_hash, file_hash, md5, crc } = &mut *hashes;
             update_together(md5.as_mut(), blob_hash.as_mut(), file_hash.as_mut(), &piece);
-            // Equal CRCs before and after show that the digests are of the bytes that a file server with this CRC has
-            // received.
+            // The CRC is computed both before queueing and here. If the two match, the bytes did not change in memory,
+            // so the digests describe the data of any file server that computes the same CRC.
             crc.update(&piece);
         }
     }

@@ -124,7 +124,8 @@ impl ExtentLocations {
             return Ok(stream::once(ready(Ok(part))).boxed());
         }
         if self.replicas.is_empty() {
-            // The extent is written off, so clients must not wait for a server to return.
+            // An extent without copies was written off as lost. Report it as corrupt, so that clients do not wait for a
+            // server to return.
             return Err(DownloadError::Corrupt);
         }
         let reporter = node.clone();

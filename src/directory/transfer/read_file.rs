@@ -1,8 +1,9 @@
-//! Streams a content, extent by extent.
+//! Streams a content (the bytes of one file version), extent by extent.
 //!
 //! Extents are looked up when they are needed, because copies can move during a download of hours. Replacing or
-//! deleting the file does not affect the reader: a content of several extents is pinned once the read has lasted half
-//! of `garbage.linger`. So is the root of a patched content, which retains all its sources.
+//! deleting the file does not affect the reader: a content of several extents is *pinned* (protected from deletion)
+//! once the read has lasted half of `garbage.linger`. Pinning the content of a partially overwritten (patched) file
+//! also retains all the data that it refers to.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -24,8 +25,8 @@ use ringmaster_platform::task;
 const LOOKUP_BATCH: usize = 8;
 /// The most lookups of an extent that cannot be read, since a repair may have moved it.
 const MAX_LOOKUPS: u32 = 2;
-/// A pin lasts for `garbage.linger`, clamped to these bounds, and is renewed after a third of that. An abandoned read
-/// retains data no longer.
+/// A pin lasts for `garbage.linger`, clamped to these bounds, and is renewed after a third of that time. An abandoned
+/// read retains its data only until the pin expires.
 const MIN_PIN_TTL: Duration = Duration::from_secs(15);
 const MAX_PIN_TTL: Duration = Duration::from_secs(60 * 60);
 const PIN_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -55,7 +56,7 @@ impl ContentReader {
         let content_id = self.content_id;
         let pin = ContentPinGuard::new(node.clone(), self.user, content_id);
         let row = node.handle().read_hint(move |store| query::content(store, content_id)).await;
-        // Without its row, either way of reading reports the error.
+        // If the content's row is missing or unreadable, the choice of reader does not matter: both report the error.
         let mut reader = if row.is_ok_and(|row| row.is_some_and(|row| !row.is_patched())) {
             let (node, upcoming) = (node.clone(), VecDeque::new());
             MultiExtentReader { node, content_id, remaining: range, upcoming, open: None, failures: 0, _pin: pin }

@@ -1,7 +1,9 @@
-//! Reads a patched content: its slices from their sources, and zeros between them.
+//! Reads the content of a partially overwritten (patched) file. It consists of *slices*, each of which refers to a byte
+//! range of another content, its *source*. Holes between slices read as zeros.
 //!
-//! Short segments are fetched concurrently, a batch at a time, and long ones are streamed. A batch is complete before
-//! any of it is handed on: a call left in flight while the consumer pauses would time out and blame its file server.
+//! A *segment* is a hole, or the part of a slice that lies in one extent. Short segments are fetched concurrently, a
+//! batch at a time, and long ones are streamed. A batch is fetched completely before any of it is yielded. Otherwise a
+//! call could be left in flight while the consumer pauses, and its timeout would be blamed on the file server.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -66,7 +66,8 @@ pub(crate) async fn refill(node: &SharedNode, at: ExtentAt, extent: &Extent, bod
         whole: None,
     };
     let sent = send(&node.blobs, upload, None, body).await.map_err(|error| upload_error(error, size))?;
-    // A server holds one copy of a blob. The damaged one goes only now that the digest of its replacement is verified.
+    // A server can hold only one copy of a blob, so the damaged copy must be deleted first. That is safe now that the
+    // digest of its replacement has been verified.
     for (server, copy_id) in damaged {
         if let Err(error) = node.blobs.delete(&server, blob_id, copy_id).await {
             node.record_blob_error(&error);

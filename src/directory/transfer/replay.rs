@@ -8,8 +8,8 @@ use futures_util::Stream;
 
 use crate::hooks::tuned_count;
 
-/// Slightly more than the lane buffers hold, which is how much an upload has read when it notices that its servers are
-/// down.
+/// Slightly more than an upload buffers for each file server, which is how much it has read by the time it notices that
+/// its servers are down.
 pub const REPLAY_BUFFER_BYTES: usize = 2 << 20;
 
 /// Each frame counts as at least this many bytes, so that tiny frames cannot multiply the memory used.

@@ -160,7 +160,7 @@ pub(crate) async fn send<E: Display>(
     let (body, frame, size) = (pin!(body), Bytes::new(), 0);
     let mut body = CheckedUploadBody { body, hasher: digest, frame, size, length, max_bytes, expected_sha256 };
     if length.is_some_and(|length| length <= small_copy_bytes()) {
-        // Copied, because a frame of one byte keeps all of the buffer that it was received in.
+        // Copy the pieces, because even a one-byte frame would keep its whole receive buffer in memory.
         let mut bytes = BytesMut::new();
         while let Some(piece) = body.next().await? {
             bytes.extend_from_slice(&piece);

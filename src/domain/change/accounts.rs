@@ -70,7 +70,8 @@ impl StateChange<'_> {
         if rules::is_in_use(self.store, &user)? {
             return tables::put_user(self.store, &User { unused_until: None, ..user });
         }
-        // A backup that has the account's root must have the account.
+        // Also wait while a backup is running, which a hold indicates: a backup that contains the account's root
+        // directory must contain the account too.
         if !tables::sessions_of(self.store, id, &[], 1)?.is_empty() || tables::count_holds(self.store, 1)? > 0 {
             return self.schedule_unused_check(id);
         }

@@ -1,4 +1,5 @@
-//! Changes of a bucket's settings, and of its cluster-wide name.
+//! Changes of a bucket's settings, and of its cluster-wide name. A bucket's name is local to its owner until it is
+//! *published*, which lets others address the bucket by that name.
 
 use super::StateChange;
 use crate::rows::{
@@ -54,7 +55,8 @@ impl StateChange<'_> {
             }
             BucketChange::Acl { to: None } => {
                 row.acl = None;
-                // The private ACL needs no name, so it is not refused if the name is taken.
+                // A private ACL does not need a published name, so the change succeeds even if another user has taken
+                // the name.
                 self.try_publish(bucket, row)?;
             }
             BucketChange::Policy { to } => {
@@ -111,15 +113,17 @@ impl StateChange<'_> {
         let before = tables::published(self.store, &bucket.name)?;
         if row.published.is_none() {
             self.check_may_publish(bucket, before.as_ref())?;
-            // The previous bucket of this name is in the trash or waits to be reaped.
+            // A previous bucket of this name may still hold it, although it is in the trash or is being deleted.
             before.map_or(Ok(()), |name| self.take_name(&name))?;
             row.published = Some(bucket.name.clone());
         }
         if is_public && !before.is_some_and(|name| name.was_public) {
-            // A share publishes the name too, so having the name does not show that the owner wants anything public.
+            // Check the right to manage the bucket even if the name is already published. An ordinary share publishes
+            // it too, so that does not show that the owner wants public access.
             rules::check_manage(self.store)?;
         }
-        // What a previous bucket has served under this name may still be linked to.
+        // A name that was once public stays marked, and thus reserved for its owner, because links to a previous bucket
+        // of this name may still exist.
         let was_public = is_public || row.has_public_setting() || before.is_some_and(|name| name.was_public);
         let name = PublishedName { owner: bucket.owner, bucket: Some(bucket.file_id), was_public };
         if before != Some(name) {
@@ -145,8 +149,8 @@ impl StateChange<'_> {
         require(is_free, RejectionKind::AlreadyExists, detail)
     }
 
-    /// Publishes the name as a side effect, if that is possible. Such names get only half of the limits, so that
-    /// ordinary shares do not use up the rows that settings need.
+    /// Publishes the name if that is possible, and ignores a refusal. It may use only half of the limits on bucket
+    /// rows, so that ordinary shares do not use up the rows that bucket settings need.
     fn try_publish(&mut self, bucket: &Entry, row: &mut Bucket) -> Result<(), Fault> {
         let has_space = split_rejection(rules::check_bucket_row(self.store, bucket.file_id, bucket.owner, 2))?.is_ok();
         if has_space {
@@ -160,7 +164,7 @@ impl StateChange<'_> {
         row.published.take().map_or(Ok(()), |name| tables::release_bucket_name(self.store, &name))
     }
 
-    /// An entry has been shared. If it is a bucket, it publishes its name where it can.
+    /// Called after an entry has been shared. If the entry is a bucket, its name is published if possible.
     pub(crate) fn publish_shared(&mut self, entry: &Entry) -> Result<(), Fault> {
         if tables::schema(self.store)? < Some(Schema::SECOND)
             || !rules::is_bucket_name(&entry.name)
@@ -178,7 +182,8 @@ impl StateChange<'_> {
         Ok(())
     }
 
-    /// An object in the bucket gets an ACL that grants access to others, who need the published name to find it.
+    /// Publishes a bucket's name when one of its objects gets an ACL that grants access to others, because they need
+    /// the name to find the object.
     pub(crate) fn expose_bucket(&mut self, id: FileId, is_public: bool) -> Result<(), RuleError> {
         let bucket = tables::require_entry(self.store, id)?;
         let is_bucket = rules::is_bucket_name(&bucket.name) && rules::is_top_level(self.store, &bucket)?;
@@ -207,8 +212,9 @@ impl StateChange<'_> {
         require(is_bucket || !row.has_settings(), RejectionKind::InvalidRequest, detail)?;
         let detail = "a bucket with a policy, an ACL or CORS rules cannot be renamed: remove them first";
         require(!row.needs_name(), RejectionKind::InvalidRequest, detail)?;
-        // Otherwise any key could move a bucket aside and create one without its settings. Every key may choose
-        // ownership controls, and may rename a directory that is merely shared.
+        // Renaming a bucket that has settings or was public needs the `manage` right. Otherwise any access key could
+        // move the bucket aside and create a new one without the settings. Ownership controls are exempt, because every
+        // key may set them, and so is a directory that is merely shared.
         let name = row.published.as_deref().map(|name| tables::published(self.store, name)).transpose()?.flatten();
         let managed = Bucket { ownership: None, ..row.clone() };
         if managed.has_settings() || name.is_some_and(|name| name.was_public) {

@@ -1,13 +1,14 @@
-//! Creates, references and releases contents.
+//! Creates, references and releases contents. A *content* is the immutable, reference-counted data of a file version.
+//! After it is released, its copies stay on disk for the *linger period*, so that running reads can finish.
 
 use super::StateChange;
 use crate::rows::{Content, ContentLayout, ContentState, DeadContent, Extent};
 use crate::rule_error::{RuleError, inconsistent, require};
 use crate::{ContentId, Fault, FileId, RejectionKind, tables};
 
-/// An extent's own row, and those of one copy.
+/// The fewest rows that releasing an extent touches: its own row, and the placement and garbage rows of one copy.
 const MIN_ROWS: usize = 3;
-/// More than any command may touch.
+/// An upper bound for the row budget of one call. It is more than any command may touch.
 const MAX_ROWS: usize = 1000;
 
 impl StateChange<'_> {

@@ -1,5 +1,5 @@
-//! Keeps `Placements`, `GarbageRow`, `Repairs` and the servers' counters consistent with the copies that extents
-//! reference.
+//! Keeps the tables `Placements`, `Garbage` and `Repairs`, and the servers' counters, consistent with the copies that
+//! extents reference. A *receipt* is a file server's confirmation that it has stored a copy.
 
 use super::StateChange;
 use crate::placement::required_machines;
@@ -67,7 +67,8 @@ impl StateChange<'_> {
             ));
         }
         let mut extent = Extent { blob_id, size, sha256, owed: None, replicas, placement_rev: 1, lost: false };
-        // Most writes need not read the other servers. If only those have zones, the audit finds the extent.
+        // Read the other servers only if copies share a machine or a named zone, which most writes do not. If only the
+        // other servers have zone names, a later background check finds the extent.
         let shares_zone = margin.zones < margin.disks && holders.iter().any(|holder| !holder.zone.is_empty());
         let is_crowded = margin.machines < margin.disks || shares_zone;
         if margin.disks < self.wanted_copies() || (is_crowded && self.could_spread(&extent)?) {
@@ -166,7 +167,7 @@ impl StateChange<'_> {
 
     /// Adds a copy to its server's counters, or subtracts it. See `rows::Server` for their meaning.
     ///
-    /// Counters are derived from other rows, so an inconsistent counter triggers a `RecountProgress` instead of a
+    /// Counters are derived from other rows, so an inconsistent counter triggers a `Recount` instead of a
     /// fault.
     pub(crate) fn count_copy(
         &mut self,

@@ -45,7 +45,9 @@ impl StateChange<'_> {
         )?;
         let history = rules::history(self.store, resolved.directories())?;
         let is_bucket = history.is_some_and(|history| history.bucket == entry.file_id);
-        // Deleted names keep only the bucket itself from being empty. Other directories become deleted names in turn.
+        // In a versioned bucket, deleted entries are kept for their old versions. They count as children only if the
+        // bucket itself is deleted, or if the deletion is permanent and recursive. Any other directory that holds only
+        // such entries is marked as deleted too.
         let with_history = is_bucket || (options.permanently && options.recursive);
         let has_children = entry.is_directory()
             && (tables::has_children(self.store, entry.file_id)?
@@ -86,13 +88,15 @@ impl StateChange<'_> {
                 let detail = "this bucket has object lock: delete the versions one by one";
                 require(history.object_lock.is_none(), RejectionKind::Forbidden, detail)?;
             }
-            // Also for an empty bucket: deleting it and creating it again would turn versioning off.
+            // This check applies even to an empty bucket, because deleting it and creating it again would turn
+            // versioning off.
             rules::check_may_purge(self.store, resolved.is_own)?;
         } else if has_children && rules::check_manage(self.store).is_err() && self.contains_history(entry)? {
             rules::check_may_purge(self.store, resolved.is_own)?;
         }
         let mut trash_ms = self.retention(&resolved)?.trash_ms;
-        // A versioned bucket relies on delete markers instead of its own trash, but the bucket itself gets no marker.
+        // A versioned bucket may have its trash disabled, because delete markers protect its objects. No marker
+        // protects the bucket itself, so it gets at least the cluster's trash period.
         if has_children
             && trash_ms < self.policy.trash_ms
             && tables::schema(self.store)? >= Some(Schema::THIRD)
@@ -111,7 +115,8 @@ impl StateChange<'_> {
         Ok(true)
     }
 
-    /// Whether a versioned directory lies below this one, as the buckets of a removed account do in the heir's tree.
+    /// Whether a versioned directory lies below this one. That happens when the buckets of a removed account are moved
+    /// into another user's tree.
     fn contains_history(&self, directory: &Entry) -> Result<bool, Fault> {
         for (id, row) in tables::buckets(self.store)? {
             if row.owner == directory.owner

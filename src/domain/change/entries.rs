@@ -1,4 +1,6 @@
-//! Creates, moves, prunes and trashes entries.
+//! Creates, moves, prunes and trashes entries. In a versioned bucket, a deleted entry that still has versions is kept
+//! in the table `DeletedNames`, from which it can be *revived*. A directory's *span* is an upper bound on the depth and
+//! length of the paths below it.
 
 use super::StateChange;
 use crate::path::MAX_COMPONENTS;
@@ -46,8 +48,8 @@ impl StateChange<'_> {
         self.make_directories(vacant, below, false)
     }
 
-    /// Moves an entry to `vacant`, creating missing parents. It may not replace a deleted name, since two histories
-    /// cannot be merged.
+    /// Moves an entry to `vacant`, creating missing parents. Fails if a deleted entry of that name still has versions,
+    /// because two version histories cannot be merged.
     pub(crate) fn relink(
         &mut self,
         entry: &mut Entry,

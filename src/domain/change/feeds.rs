@@ -1,4 +1,5 @@
-//! The start and the end of a feed, and the notification rules that keep one alive.
+//! Starts and ends feeds. A *feed* is the list of recent change events in one user's tree. It expires unless it is
+//! renewed or one of the user's buckets has notification rules.
 
 use std::collections::BTreeSet;
 

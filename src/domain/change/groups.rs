@@ -57,8 +57,9 @@ impl StateChange<'_> {
 
     /// Adds and removes memberships so that those granted by the identity provider match its current claims.
     pub(crate) fn sync_provider_groups(&mut self, user: UserId, changes: &GroupClaimChanges) -> Result<(), RuleError> {
-        // Before the groups are left, so that a lock survives a change from one group to another with the same
-        // permission.
+        // Delete the locks for which the user has already lost write permission, so that joining a group does not make
+        // them valid again. Do this before leaving any group, so that a lock survives a switch between two groups with
+        // the same permission.
         if !changes.joins.is_empty() {
             self.revoke_locks_of(user)?;
         }

@@ -1,4 +1,5 @@
-//! The versions of a file in a versioned bucket: adding one, and destroying one.
+//! Adds and destroys versions of a file in a versioned bucket. As in S3, the *null version* is the one that was written
+//! while versioning was not enabled.
 
 use super::StateChange;
 use crate::attributes::VersionAttributes;
@@ -7,7 +8,8 @@ use crate::rule_error::{RuleError, inconsistent, reject, require};
 use crate::rules::{self, ClockReadings, VersionedBucket};
 use crate::{FileId, RejectionKind, UserId, Version, iam, id_floor, tables};
 
-/// Older versions of one file. Delete markers and empty versions count against no quota, so they need their own limit.
+/// The maximum number of older versions of one file. Delete markers and empty versions count against no quota, so they
+/// need this limit.
 const MAX_VERSIONS: u64 = 1_000_000;
 
 impl StateChange<'_> {
@@ -117,13 +119,15 @@ impl StateChange<'_> {
         let older = if file.kept > 0 { tables::versions_below(self.store, id, version, 1)?.pop() } else { None };
         let Some(mut older) = older else {
             rules::check_destroy(&file.current, self.clocks(), bypass_governance)?;
-            // The reaper may finish the removal, and knows nothing of the bypass.
+            // Clear the object lock, because background deletion may finish the removal and does not know that the
+            // request bypassed governance mode.
             file.current.edit(|attributes| (attributes.retain_until, attributes.legal_hold) = (None, None));
             self.discard(entry)?;
             return Ok(self.prune(&ancestors)?);
         };
         self.release_version(id, owner, &file.current, bypass_governance)?;
-        // The release has charged the older version in full.
+        // The bytes that both versions shared were charged to the newer one. `release_version` has now charged them to
+        // the older one.
         older.file.shared = 0;
         let is_null = file.null_version == Some(older.file.version);
         self.unlist_version(id, file, &older)?;

@@ -1,7 +1,8 @@
 //! Versions and delete markers that come from another store.
 //!
-//! Each names the version that it follows. A repeated or late request therefore adds nothing, and an import cannot
-//! replace or revive what a user has written or marked as deleted since the importer listed the key.
+//! Each imported version states which version must be the latest one of its object key. A repeated or late request
+//! therefore adds nothing, and an import cannot overwrite or undo a write or a delete marker that a user has added
+//! since the importer listed the key.
 
 use super::StateChange;
 use crate::attributes::{ImportOrigin, ImportPredecessor};
@@ -40,8 +41,9 @@ impl StateChange<'_> {
         origin.receipt.map_or(Ok(()), |receipt| self.issue_receipt(owner, receipt))
     }
 
-    /// An erased key looks like one that was never written, so the write leaves an idempotency record. Unlike that of a
-    /// request, it is independent of the access key, and a refusal leaves none.
+    /// Records that this version was imported, and refuses a second import. An object whose versions were all erased
+    /// looks like one that never existed, so a retry would otherwise bring it back. Unlike a request's idempotency
+    /// record, this one is independent of the access key, and is not stored after a refusal.
     fn issue_receipt(&mut self, owner: UserId, receipt: u64) -> Result<(), RuleError> {
         let (name, expires_at) = (format!("import:{receipt:x}"), self.now.plus_ms(RECEIPT_TTL_MS));
         let is_new = tables::operation(self.store, owner, &name)?.is_none();

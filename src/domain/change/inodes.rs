@@ -29,7 +29,8 @@ impl StateChange<'_> {
         Ok(tables::put_entry(self.store, entry)?)
     }
 
-    /// Notes that a mount changes the names in a directory. The directory stays when it becomes empty.
+    /// Updates a directory's `mtime` and `ctime` when a mounted client adds, removes or renames an entry in it. From
+    /// then on, the directory is not removed automatically when it becomes empty.
     pub(crate) fn touch_directory(&mut self, id: FileId, at: Option<UnixNanos>) -> Result<Entry, RuleError> {
         let mut directory = tables::require_entry(self.store, id)?;
         let (base, now) = (directory.posix(), Some(at.unwrap_or_else(|| self.wall.into())));

@@ -1,8 +1,8 @@
 //! Keeps the repair list right for extents whose copies share a machine or, from schema 3, a zone.
 //!
-//! Such an extent is pending repair exactly while a file server on another machine or in another zone accepts files. A
-//! commit or a repair lists the extent that it writes. When the machines or zones that accept files change, a sweep
-//! corrects the list for all others.
+//! Such an extent is on the repair list if and only if a file server on another machine or in another zone accepts
+//! files. A commit or a repair updates the list for the extent that it writes. When the set of machines or zones that
+//! accept files changes, a background scan (a *sweep*) updates it for all other extents.
 
 use std::collections::BTreeSet;
 
@@ -53,7 +53,8 @@ impl StateChange<'_> {
         }
         let needs_sweep = |domain: FailureDomain| -> Result<bool, Fault> {
             let (had, has) = (accepting(before, domain), accepting(&after, domain));
-            // With at least `copies` domains before and after, every extent that shares one is listed and stays listed.
+            // If at least `copies` machines or zones accept files both before and after the change, every extent with
+            // two copies in one of them is already on the repair list and stays there.
             let is_scarce = had.len().min(has.len()) < self.wanted_copies();
             let (gained, lost) = (!has.is_subset(&had), !had.is_subset(&has));
             let matters = has_moved(before, server, domain)
@@ -79,7 +80,7 @@ impl StateChange<'_> {
         Ok(())
     }
 
-    /// Whether some extent may have two copies in one domain, in a cluster of several.
+    /// Whether the cluster has several machines or zones, and some extent may have two copies in the same one.
     fn may_share(&self, servers: &[Server], domain: FailureDomain) -> bool {
         let holders = || servers.iter().filter(|server| server.named() > 0);
         let (all, used): (BTreeSet<_>, BTreeSet<_>) =

@@ -1,8 +1,7 @@
-//! Delete markers, and the moves of entries into and out of `DeletedNames`.
+//! Adds delete markers in versioned buckets, and moves entries into and out of the table `DeletedNames`.
 //!
-//! A file is there exactly while its current version is a delete marker. A directory is there while it holds nothing
-//! but deleted entries and does not exist in its own right. Listings of live names therefore never pass over deleted
-//! ones.
+//! A file is in that table if and only if its current version is a delete marker. A directory is there if it is kept
+//! only as the parent of deleted entries. Listings of live names therefore never have to skip deleted ones.
 
 use super::StateChange;
 use crate::rows::{Entry, EntryKind, File, FileVersion};
@@ -11,7 +10,8 @@ use crate::rules::{self, VacantPath, VersionedBucket};
 use crate::tables::{self, keys};
 use crate::{Fault, FileId, RejectionKind, UserId, Version};
 
-/// One step of a recursive delete stops after this many rows. The directories that it has emptied by then come on top.
+/// One step of a recursive delete stops after this many rows. It may touch more to remove the directories that it has
+/// emptied by then.
 const STEP_ROWS: usize = 500;
 /// Rows touched per entry: the entry, both of its names, its previous version and its directory's counts.
 const ROWS_OF_ENTRY: usize = 5;
@@ -51,8 +51,9 @@ impl StateChange<'_> {
         Ok(complete)
     }
 
-    /// `resume` is where the previous step stopped. It is only a hint: a scan from the start would pass over the
-    /// tombstones of all names deleted so far.
+    /// Marks an entry and its subtree as deleted. `resume` is the path at which the previous step stopped. It is only
+    /// an optimization: a scan from the start would have to skip the database's tombstones for all names deleted so
+    /// far.
     fn mark_tree(
         &mut self,
         mut entry: Entry,
@@ -118,7 +119,8 @@ impl StateChange<'_> {
         self.create_deleted(vacant, EntryKind::File(Box::new(File::new(marker))))
     }
 
-    /// Ends a directory that has no live children and no grants. It stays as a deleted name if it has deleted children.
+    /// Removes a directory that has no live children and no grants. If it has deleted children, it moves to
+    /// `DeletedNames` instead.
     pub(super) fn retire_directory(&mut self, mut directory: Entry) -> Result<(), Fault> {
         if !tables::has_deleted_children(self.store, directory.file_id)? {
             return self.remove_entry(&directory, 0).map(drop);
@@ -160,8 +162,8 @@ impl StateChange<'_> {
         self.revive(entry)
     }
 
-    /// Refuses to move names between the tables while an account removal is walking one of `ancestors`, since the walk
-    /// could miss them.
+    /// Fails while one of `ancestors` is the tree of a removed account that is being transferred to another user. The
+    /// transfer walks that tree, and could miss entries that move into or out of `DeletedNames` meanwhile.
     pub(super) fn check_not_in_handover(&self, ancestors: &[FileId]) -> Result<(), RuleError> {
         let removals = tables::removals(self.store)?;
         let walking = removals.iter().any(|(_, removal)| !removal.walked && ancestors.contains(&removal.root));

@@ -1,4 +1,5 @@
-//! Adds, replaces and releases the parts of multipart uploads.
+//! Adds, replaces and releases the parts of multipart uploads. When an upload is completed, the selected parts become
+//! the *pieces* of the file's content.
 
 use super::StateChange;
 use super::contents::release_cost;
@@ -92,8 +93,9 @@ impl StateChange<'_> {
         Ok(super::parts_outcome(id, &upload, &parts))
     }
 
-    /// Removes the only reference to a part's content. A part is never read on its own, so its linger period starts at
-    /// `since`. Returns the number of rows touched.
+    /// Removes the only reference to a part's content, and returns the number of rows touched. A part is never read on
+    /// its own, so the time for which its copies stay on disk for running reads is counted from `since` and not from
+    /// now.
     pub(crate) fn drop_part(&mut self, id: ContentId, since: ClusterTime) -> Result<usize, Fault> {
         let Some(mut content) = tables::content(self.store, id)?.filter(|content| !content.is_dead()) else {
             return Ok(0);
@@ -106,7 +108,8 @@ impl StateChange<'_> {
                 return Ok(1 + release_cost(extent));
             }
             content.state = ContentState::Dead;
-            // The multipart content may be gone before this part is released.
+            // Copy the mark that retains the data for backups from the multipart content now, because that content may
+            // be deleted before this part is released.
             content.replaced = backup_retention::mark_of(self.store, id)?;
             tables::put_dead(self.store, self.now, id, &DeadContent { since, from: 0 })?;
         }

@@ -1,8 +1,10 @@
-//! Limits the disk space that patched files keep beyond their owner's usage.
+//! Limits the disk space that patched files occupy beyond the usage that their owner is charged for. A patched file
+//! consists of slices, which are ranges of other contents (immutable byte sequences).
 //!
-//! One slice keeps its whole source, and an old version keeps the data that compaction has copied. Neither shows in the
-//! usage, so such contents are counted separately. The count does not follow a copy to another user, a handover or a
-//! restore.
+//! Even a small slice keeps its whole source content on disk, and an old version keeps the data that compaction has
+//! copied into a new blob. Neither shows in the usage, so such contents are counted separately, in
+//! `Usage::patch_bytes`. This count is not transferred when another user copies or inherits the file, or when a backup
+//! is restored.
 
 use super::StateChange;
 use crate::rows::{Content, PatchCharge, Slice};
@@ -11,11 +13,13 @@ use crate::{ContentId, Fault, RejectionKind, UserId, tables};
 
 /// Allows for a file that fills the quota, its compacted form, and the partly overwritten blobs between the two.
 const QUOTA_FACTOR: u64 = 4;
-/// Replaced data counts until its tree has lingered, so even a small file that is written quickly needs much space.
+/// The fixed part of the limit. Overwritten data keeps counting until it is released after the garbage linger period,
+/// so even a small file needs much space if it is rewritten quickly.
 const ALLOWANCE: u64 = 64 << 30;
 
 impl StateChange<'_> {
-    /// Adds a reason to count a live content. The first one makes it count for `owner`.
+    /// Records one more reason why a live content counts in `Usage::patch_bytes`: a slice uses only a part of it, or
+    /// compaction wrote it. The first reason charges its size to `owner`.
     pub(crate) fn count_patch_bytes(
         &mut self,
         id: ContentId,
@@ -58,7 +62,8 @@ impl StateChange<'_> {
         tables::put_usage(self.store, user, &usage).map(|()| 1)
     }
 
-    /// Refuses a patch above the limit, unless it empties the file. Even one without data can cause a compaction.
+    /// Refuses a patch while the owner is above the limit, unless it empties the file. This includes a patch without
+    /// data, because it can trigger a compaction, which writes a new blob.
     pub(crate) fn check_patch_bytes(&self, owner: UserId, new_size: u64) -> Result<(), RuleError> {
         let usage = tables::usage(self.store, self.quota_owner(owner)?)?;
         let quota = usage.max_bytes.unwrap_or(self.policy.quota_bytes);

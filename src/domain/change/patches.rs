@@ -1,4 +1,5 @@
-//! The versions that patches make, and drafts.
+//! Stores the file versions that patches create, and drafts. A draft is a private copy of a file's content that stages
+//! a large change, or keeps an open file after it is unlinked.
 
 use super::{EditedContent, StateChange};
 use crate::posix::DRAFT_MS;
@@ -9,8 +10,8 @@ use crate::tables::{self, MAX_DRAFTS};
 use crate::{Fault, Md5, Outcome, RejectionKind, UserId, id_floor};
 
 impl StateChange<'_> {
-    /// Makes `built` the next version of a file, of whose bytes it keeps at least `shared`. The caller writes the
-    /// entry's row.
+    /// Makes `built` the next version of a file. At least `shared` of its bytes are unchanged from the current version.
+    /// The caller writes the entry's row.
     pub(crate) fn patch_version(
         &mut self,
         (user, writer): (UserId, u64),
@@ -29,8 +30,9 @@ impl StateChange<'_> {
         let lineage = Some(PatchLineage { origin: file.current.origin(), writer });
         let version = id_floor::next_version(self.store, id, &file)?;
         let mut next = FileVersion { content_id, size, sha256, lineage, ..file.current.copied(version, user) };
-        // S3 would derive the ETag from the content's id or digest, which compaction changes. Clients treat the MD5 of
-        // a multipart object as opaque.
+        // Without an MD5, the S3 API derives the ETag from the content's id or digest, and compaction changes those. So
+        // the version gets a fixed substitute MD5, and is marked as multipart because clients treat such an ETag as
+        // opaque.
         let tag = sha256.is_none().then_some(Md5(content_id.0));
         next.edit(|it| (it.mtime, it.md5, it.parts, it.checksums) = (None, tag, tag.is_some().into(), Vec::new()));
         let stamped = self.stamp(next.clone(), history.as_ref())?;
@@ -55,7 +57,7 @@ impl StateChange<'_> {
         rules::check_quota(&usage, &self.policy, growth, 0)
     }
 
-    /// Writes a draft that has no row, with a new expiry time.
+    /// Writes a draft with a new expiry time. The draft is new, or the caller has deleted its previous row.
     ///
     /// Drafts are not part of the usage. Instead, the bytes that only they hold may grow while they fit into the
     /// owner's free quota, and may stay while they fit into the whole quota.

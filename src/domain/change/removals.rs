@@ -1,10 +1,10 @@
 //! Accounts that are being removed.
 //!
 //! An account may have a million files, each of which records its owner. The first command therefore only records the
-//! heir and links the account's root into the heir's tree or trash, which moves everything with one row. A batched walk
-//! then rewrites the owner of each entry. Until it finishes, `rules` treats the account's entries as the heir's, and
-//! rejects moves and removals that would hide entries from the walk. Usage is charged to the heir from the first
-//! command on.
+//! heir (the user who receives the files) and links the account's root into the heir's tree or trash, which moves
+//! everything with one row. A batched walk then rewrites the owner of each entry. Until it finishes, `rules` treats the
+//! account's entries as the heir's, and rejects moves and removals that would hide entries from the walk. Usage is
+//! charged to the heir from the first command on.
 //!
 //! Recreating the entries for the heir would lose ids, versions, grants and locks.
 
@@ -46,7 +46,8 @@ impl StateChange<'_> {
     pub(crate) fn begin_removal(&mut self, user: User, heir: &User, trash_of: Option<UserId>) -> Result<(), RuleError> {
         self.end_access(user.user_id)?;
         self.leave_groups(user.user_id)?;
-        // The heir, and those with whom the heir's root is shared, gain access.
+        // The heir, and those with whom the heir's root is shared, gain access. That must not revive locks that became
+        // invalid when their holders lost write access.
         self.revoke_locks_in(user.user_id)?;
         for (hash, invite) in tables::invites(self.store, 1000)? {
             if invite.made_by == user.user_id {
@@ -126,7 +127,8 @@ impl StateChange<'_> {
             tables::put_removal(self.store, user, &removal)?;
             *rows = rows.saturating_add(1);
         }
-        // Files that await reaping need the removal row to be credited to the heir's usage.
+        // Deleted files are reaped (removed in the background) later, and only the removal row says that they must then
+        // be subtracted from the heir's usage. So the row stays until they are gone.
         let gone = removal.files == 0 || !tables::has_children(self.store, REAP_PARENT)?;
         if removal.walked && gone && *rows < limit {
             tables::delete_removal(self.store, user)?;

@@ -32,7 +32,8 @@ impl StateChange<'_> {
     /// Removes a file or an empty directory. If it has more than `max_grants` grants, or too many old versions, only a
     /// batch of those is removed and the entry stays. Properties are few and are removed at once.
     ///
-    /// A file with a locked version goes to its owner's trash instead, because a refusal would block the reaper.
+    /// A file with a version under object lock goes to its owner's trash instead, because a refusal would block the
+    /// background removal of deleted entries (`Reap`).
     pub(crate) fn remove_entry(&mut self, entry: &Entry, max_grants: usize) -> Result<EntryRemoval, Fault> {
         let id = entry.file_id;
         let grantees = tables::grantees(self.store, id, max_grants + 1)?;

@@ -17,7 +17,8 @@ impl StateChange<'_> {
         let damaged = extent.replicas.iter().any(|replica| replica.damaged);
         extent.owed = None;
         if extent.lost {
-            // A written-off extent waits for no repair, and any copy that counts revives it.
+            // An extent that an admin has written off as lost is not queued for repair. The write-off ends as soon as
+            // the extent has a valid copy again.
             if self.valid_copies(&extent.replicas)? == 0 {
                 return tables::put_extent(self.store, at, &extent);
             }

@@ -26,7 +26,8 @@ impl StateChange<'_> {
             Some(restore) => Ok(restore),
             None if !rules::is_unused(self.store)? => refused("this cluster is in use: restore into a new cluster"),
             None => {
-                // Counters that have no row in the backup must skip the gap too.
+                // Ids and fencing tokens skip `GAP` values, which the old cluster may have issued after the backup. Do
+                // that now, because a counter may have no row in the backup.
                 tables::put_last_fence(self.store, Fence(GAP))?;
                 for counter in [IdCounter::File, IdCounter::User] {
                     let first = counter.peek(self.store)?;
@@ -116,8 +117,8 @@ impl StateChange<'_> {
         Ok(tables::put_content(self.store, id, &Content { refs: 0, counted: None, ..content })?)
     }
 
-    /// Moves the deadline of an object lock to this cluster's time. It has no upper bound, and never ends before its
-    /// date.
+    /// Converts the deadline of an object lock to this cluster's time. The remaining period is not capped, and never
+    /// ends before the lock's retain-until date.
     pub(crate) fn restore_deadline(&self, attributes: Option<&mut VersionAttributes>, taken_at: ClusterTime) {
         if let Some(retain) = attributes.and_then(|attributes| attributes.retain_until.as_mut()) {
             let left = retain.deadline.0.saturating_sub(taken_at.0).max(retain.date.0.saturating_sub(self.wall.0));

@@ -9,7 +9,8 @@ use crate::tables::{self, MAX_BUCKETS};
 use crate::{FileId, Table};
 
 impl StateChange<'_> {
-    /// The directory precedes this row, and the documents and the name follow it.
+    /// Restores a bucket's settings. Its directory must be restored before, and its documents (such as the policy) and
+    /// published name afterwards.
     pub(crate) fn restore_bucket(
         &mut self,
         id: FileId,

@@ -1,4 +1,5 @@
-//! Builds and releases the trees of patched contents.
+//! Builds and releases the B-trees of patched contents. A content is an immutable byte sequence, and a patched one
+//! consists of slices, which are ranges of other contents.
 //!
 //! Nodes are contents: immutable and reference-counted. An edit copies the paths that it touches and shares the rest,
 //! so its cost grows with the logarithm of the number of slices, and readers, pins and backups of the previous content
@@ -228,8 +229,9 @@ impl StateChange<'_> {
         Ok(id)
     }
 
-    /// Deletes a node that has no references and has lingered, and releases its children. Nodes below it are deleted
-    /// too while `rows` lasts, and are otherwise listed as dead. Returns the rows used.
+    /// Deletes a node that has been unreferenced for the garbage linger period, and releases its children. Unshared
+    /// nodes below it are deleted too within the budget of `rows`, and are otherwise listed as dead for a later
+    /// command. Returns the rows used.
     pub(super) fn reap_node(
         &mut self,
         id: ContentId,
@@ -250,7 +252,8 @@ impl StateChange<'_> {
                     tables::put_dead(self.store, self.now, *id, &DeadContent { since, from: 0 })?;
                     2
                 }
-                // Data lingers again, because a version may have referred to it directly until a moment ago.
+                // A content that holds data gets a linger period of its own, because a version may have referred to it
+                // directly until a moment ago and may still be read.
                 None => self.drop_slice(slice)?,
             };
         }

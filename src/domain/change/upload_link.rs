@@ -1,4 +1,4 @@
-//! The counts of an upload link.
+//! Counts the files and bytes that an upload link has received.
 
 use super::StateChange;
 use crate::rows::UploadTerms;

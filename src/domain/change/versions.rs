@@ -261,7 +261,8 @@ impl StateChange<'_> {
         Ok(dropped)
     }
 
-    /// Finds the oldest version by bisection, because the gap below an id floor is too wide to step through.
+    /// Finds the oldest version by bisection. After a restore or a rollback, version numbers jump ahead to the id
+    /// floor, and that gap is too wide to step through.
     fn oldest_version(&self, id: FileId, file: &File) -> Result<Version, Fault> {
         let (mut low, mut high) = (file.oldest, file.current.version);
         while low < high {

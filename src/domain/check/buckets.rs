@@ -22,12 +22,13 @@ pub(super) fn check(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     meta(report)
 }
 
-/// A row that cannot be decoded is a fault, here as in the command that would read it.
+/// Checks the rows of `Meta` that concern buckets. A row that cannot be decoded is a storage fault, as it would be for
+/// a command that reads it.
 fn meta(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     let store = report.store;
     tables::cluster_public_access_block(store)?;
     tables::clock_steps(store)?;
-    // This row is decoded whichever directory is named.
+    // This decodes the cursor of a recursive delete. There is only one such row, so any directory id will do.
     tables::marked_through(store, FileId(0))?;
     for id in tables::lifecycle_passes(store, MAX_BUCKETS + 1)? {
         let cursor = tables::lifecycle_cursor(store, id)?;

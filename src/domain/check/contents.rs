@@ -15,13 +15,14 @@ pub(super) struct CopyTallies {
     pub(super) all: ReplicaTally,
     /// The copies that a running recount has already covered.
     pub(super) recounted: ReplicaTally,
-    /// The totals that will apply once the server confirms its earlier copies.
+    /// The totals that will apply once the server has verified its copies after an unclean shutdown.
     pub(super) confirmed: ReplicaTally,
 }
 
 type TalliesByServer = BTreeMap<ServerId, CopyTallies>;
 
-/// `references` has all references to contents except those of slices.
+/// Checks all contents, and returns the totals of the copies on each server. `references` holds all references to
+/// contents except those from patched contents, which are added here.
 pub(super) fn check(
     report: &mut InvariantReport<'_>,
     mut references: RefCountDigest,

@@ -1,4 +1,5 @@
-//! Deleted names, version ids and object locks.
+//! Checks deleted names, version ids and object locks. A deleted name is an entry of a versioned bucket that is kept
+//! only for its history: a file whose current version is a delete marker, or a directory of such files.
 
 use super::InvariantReport;
 use crate::attributes::VersionAttributes;
@@ -26,7 +27,8 @@ pub(super) fn entry(report: &mut InvariantReport<'_>, store: &dyn ReadStore, ent
 fn deleted(report: &mut InvariantReport<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     let above = rules::ancestors(store, entry)?;
-    // A purged folder has left its bucket, and keeps its deleted names until it is reaped.
+    // A permanently deleted folder is no longer in its bucket, but keeps its deleted names until the reaper removes it
+    // in the background.
     let top = above.last().map(|top| tables::entry(store, *top)).transpose()?.flatten();
     let versioned =
         top.is_some_and(|top| top.parent == REAP_PARENT) || rules::history(store, above.into_iter())?.is_some();

@@ -1,4 +1,5 @@
-//! Drafts, leases, advisory locks and feeds.
+//! Checks drafts (private copies of a file's content), the leases under which mounts hold advisory locks, those locks,
+//! and change feeds.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,8 @@ pub(super) fn check(report: &mut InvariantReport<'_>, refs: &mut RefCountDigest)
     feeds(report)
 }
 
-/// `sums` has the sizes of the contents that count for each user. The removal of an account discards its count.
+/// Checks each user's `Usage::patch_bytes` against `sums`, the total size of the contents that are charged to that
+/// user. Removed accounts are exempt, because the removal discards their counter.
 pub(super) fn patch_bytes(report: &mut InvariantReport<'_>, mut sums: BTreeMap<UserId, i128>) -> Result<(), Fault> {
     report.each(Table::Usage, |_, _, key, value| {
         let user = UserId(keys::read_u64(key, Table::Usage)?);

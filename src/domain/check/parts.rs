@@ -1,4 +1,5 @@
-//! Parts of uploads, and contents that are made of pieces.
+//! Checks the parts of multipart uploads, and pieces. When an upload is completed, each listed part becomes a piece: a
+//! section of the resulting content.
 
 use super::InvariantReport;
 use super::refs::RefCountDigest;

@@ -1,4 +1,4 @@
-//! Properties.
+//! Checks the user-defined properties of entries against the totals that the entries store.
 
 use super::InvariantReport;
 use crate::record::Record;

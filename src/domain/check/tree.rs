@@ -49,8 +49,8 @@ pub(super) fn check(report: &mut InvariantReport<'_>) -> Result<(), Fault> {
     children(report, &subdirectories)
 }
 
-/// Each name is in the right table, and the counts of each directory are right. `subdirectories` has those found, by
-/// parent.
+/// Checks that each name is in the right table, and that each directory's child counts are right. `subdirectories`
+/// holds the number of subdirectories that were found in each parent.
 fn children(report: &mut InvariantReport<'_>, subdirectories: &RefCountDigest) -> Result<(), Fault> {
     for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         let mut found: Option<(FileId, u64)> = None;

@@ -1,4 +1,4 @@
-//! Checks uploads and the pins of long reads.
+//! Checks uploads, and the pins that keep contents from being deleted during long reads.
 
 use std::collections::BTreeMap;
 

@@ -15,8 +15,9 @@ const ROWS_OF_MOVE: usize = 2;
 const ROWS_OF_DROP: usize = 2 + 1 + 5 * 3;
 
 record! {
-    /// Turns listed parts into pieces in ascending order, and drops unlisted parts. The outcome gives the last part
-    /// number processed, and whether work remains.
+    /// Continues the completion of a multipart upload. In ascending order, the parts in the client's list become pieces
+    /// (sections of the final content), and the other parts are dropped. The outcome gives the last part number
+    /// processed, and whether work remains.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AddPieces as "pieces of an upload" {
         pub user: UserId = 1,

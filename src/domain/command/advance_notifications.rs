@@ -5,7 +5,7 @@ use crate::rule_error::RuleError;
 use crate::{FileId, Outcome, UserId, tables};
 
 record! {
-    /// Records that a target has received a bucket's events before the number `next`.
+    /// Records that a notification target (a webhook) has received all of a bucket's events with numbers below `next`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AdvanceNotifications as "progress of notifications" {
         pub owner: UserId = 1,

@@ -7,8 +7,8 @@ use crate::terms::MAX_COPIES_LISTED;
 use crate::{ClusterTime, ExtentAt, Outcome, RejectionKind, tables};
 
 record! {
-    /// Records that the sweep which started at `since` has examined all extents up to `through`. Extents that it could
-    /// not repair are queued for repair, so that the sweep can continue.
+    /// Records that the sweep (a background scan of all extents) which started at `since` has reached `through`.
+    /// Extents that it could not repair are queued for repair, so that the sweep can continue.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AdvanceSweep as "progress of a sweep" {
         pub kind: SweepKind = 1,

@@ -12,12 +12,14 @@ use crate::{FileId, Outcome, RejectionKind, StoreOverlay, Version, WallTime, saf
 const MAX_ITEMS: usize = 100;
 /// The command stops after the item that brings it to this many rows.
 const MAX_ROWS: usize = 600;
-/// How often removing an item walks to the root: for its key, its age, its locks, its retention and the feed.
+/// The number of times that removing an item reads all its ancestors: for its S3 key, its age, its locks, its retention
+/// and the change feed. It is used to estimate the command's work.
 const WALKS: usize = 10;
 
 record! {
-    /// One step of the lifecycle scan. It removes those items that the rules still make due at this entry's time, and
-    /// skips the others and whatever the owner could not delete, such as a locked file.
+    /// Applies one step of the scan that enforces a bucket's lifecycle rules. It removes the listed items that are
+    /// still expired at the time of this log entry. It skips the others, and items that the owner could not delete,
+    /// such as a locked file.
     ///
     /// The outcome counts the items that were examined. If it says `more`, the cursor has not moved, and the remaining
     /// items need another command.
@@ -29,7 +31,7 @@ record! {
         pub day: LifecycleDay = 3,
         /// At most 100.
         pub due: Vec<ExpiredItem> = 4,
-        /// `None` ends the pass.
+        /// The position at which the scan continues. `None` ends the pass over the bucket.
         pub next: Option<LifecycleCursor> = 5,
     }
 }
@@ -151,7 +153,7 @@ fn remove(
     Ok(())
 }
 
-/// An entry below the bucket, its key and its move times.
+/// Returns an entry below the bucket, its S3 key, and the times at which it and its ancestors were last moved.
 fn find(
     change: &StateChange<'_>,
     rules: &LifecycleEvaluator,

@@ -5,8 +5,8 @@ use crate::rule_error::{RuleError, reject, require, split_rejection};
 use crate::{Fault, Outcome, ReadStore, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Makes another user's published name lead to that bucket in the user's S3 requests, or ends that. It grants
-    /// nothing.
+    /// Attaches or detaches a bucket that another user has published under a cluster-wide name. While it is attached,
+    /// that name resolves to the bucket in this user's S3 requests. Attaching grants no access.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AttachBucket as "attached bucket" {
         pub user: UserId = 1,

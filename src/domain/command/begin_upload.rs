@@ -140,7 +140,8 @@ pub(super) fn count_new_upload(change: &mut StateChange<'_>, user: UserId) -> Re
         let detail = "you already have 1,000 unfinished uploads: finish or cancel some of them";
         return Err(reject(RejectionKind::TooManyRequests, detail));
     }
-    // Uploads that a policy or an ACL admits count for the bucket's owner, and must not use up all of the owner's.
+    // Other clients' uploads that a policy or an ACL allows count against the limit of the bucket's owner. They are
+    // refused at half of that limit, so that the owner can still upload.
     let is_guest = change.store.scope().is_some_and(AccessScope::is_delegated);
     let detail = "the bucket's owner has 500 or more unfinished uploads: try again later";
     require(!is_guest || usage.uploads < MAX_UPLOADS / 2, RejectionKind::TooManyRequests, detail)?;

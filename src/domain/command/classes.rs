@@ -12,9 +12,9 @@ pub(crate) enum NewBlobs<'a> {
 }
 
 impl Command {
-    /// Whether `apply` must check that the operation's user is an admin, because the command has no field for that
-    /// admin. Nodes propose some of these on their own behalf, without an operation. Every other command checks its own
-    /// user, or cannot be requested by one.
+    /// Whether `apply` must check that the requesting user, named in the proposal's `Operation`, is an admin. These
+    /// commands have no field for that user. Nodes also propose some of them on their own behalf, without an
+    /// `Operation`. Every other command checks its own user, or cannot be requested by one.
     #[rustfmt::skip]
     pub(crate) const fn needs_admin_operation(&self) -> bool {
         use Command::*;

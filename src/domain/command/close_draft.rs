@@ -5,7 +5,7 @@ use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules};
 
 record! {
-    /// Discards a draft.
+    /// Discards a draft, which is a user's private, uncommitted copy of a file's content.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct CloseDraft as "end of a draft" {
         pub user: UserId = 1,

@@ -11,8 +11,8 @@ record! {
     /// Replaces a range of a file's current content by one blob with the same bytes. The version and the ETag stay, and
     /// patches outside the range do not interfere.
     ///
-    /// A repetition is rejected although the blob is in use, so a rejection is no evidence that the blob can be
-    /// deleted.
+    /// If the command succeeds and is then retried, the retry is rejected although the new blob is in use. A rejection
+    /// is therefore no evidence that the blob can be deleted.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Compact as "compaction" {
         pub file_id: FileId = 1,
@@ -45,7 +45,8 @@ impl CommandHandler for Compact {
         let built = change.edit_content(Some(old), &edit, self.file_id, entry.owner)?;
         let blob = ContentId::of(self.data.blob_id);
         let stored = tables::extent(change.store, blob.start())?;
-        // The replaced data may have copies on a machine that is down, so the new blob must reach the whole target.
+        // Compaction must not reduce redundancy. The replaced data may have further copies on a machine that is down,
+        // so the new blob must be fully replicated, even if fewer copies would do for an ordinary write.
         let model = change.redundancy()?;
         if stored.is_none_or(|new| new.owed.is_some() || model.is_some_and(|model| !model.is_sufficient(&new))) {
             return Err(reject(RejectionKind::StaleState, "the compacted data is not fully replicated"));

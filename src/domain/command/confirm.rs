@@ -5,9 +5,9 @@ use crate::rule_error::RuleError;
 use crate::{Epoch, Outcome, ServerId};
 
 record! {
-    /// Makes a file server's copies count again after an unclean shutdown. The server has compared its copies with the
-    /// index, verified its latest writes and reported the missing ones. The cost is one row, regardless of the number
-    /// of copies.
+    /// Makes a file server's copies count towards redundancy again after an unclean shutdown. The server has compared
+    /// its copies with the index, verified its latest writes and reported the missing ones. The cost is one row,
+    /// regardless of the number of copies.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Confirm as "confirmation" {
         pub server_id: ServerId = 1,

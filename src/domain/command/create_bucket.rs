@@ -6,7 +6,7 @@ use crate::rule_error::{RuleError, reject, require};
 use crate::terms::{FileRef, PathRef};
 use crate::{FilePath, Outcome, RejectionKind, UserId, rules, tables};
 
-/// More than there are kinds of settings.
+/// Maximum settings per command. It exceeds the number of kinds of settings.
 const MAX_SETTINGS: usize = 16;
 
 record! {
@@ -15,7 +15,7 @@ record! {
     pub struct CreateBucket as "new bucket" {
         pub user: UserId = 1,
         pub name: String = 2,
-        /// As in `Mkdir`.
+        /// Disables old versions and the trash in the bucket, as in `Mkdir`.
         pub keeps_nothing: bool = 3,
         /// Applied in this order; at most 16.
         pub settings: Vec<BucketChange> = 4,
@@ -47,7 +47,8 @@ impl CommandHandler for CreateBucket {
         if settings.iter().any(needs_manage) {
             rules::check_manage(change.store)?;
         }
-        // `Mkdir` refuses the user's own names, without revealing those outside an access key's scope.
+        // Only other users' buckets are checked here. `Mkdir` refuses a name that exists in the user's own tree,
+        // without revealing names outside an access key's scope.
         let is_foreign = rules::resolve_bucket(change.store, Some(*user), name)?.is_some_and(|it| it.owner != *user);
         let detail = "another user has a bucket with this name: choose another name";
         require(!is_foreign, RejectionKind::AlreadyExists, detail)?;

@@ -36,7 +36,8 @@ impl CommandHandler for DeleteFolder {
         if rules::check_destroy_folder(&entry, change.clocks(), false).is_err() {
             rules::check_destroy_folder(&entry, change.clocks(), self.bypass_governance)?;
             rules::check_may_purge(change.store, resolved.is_own)?;
-            // `delete` knows nothing of the bypass.
+            // `delete` has no option to bypass governance mode, so remove the retain-until date from the entry that it
+            // is given.
             if let Some(attributes) = resolved.entry.folder.as_mut().and_then(|folder| folder.attributes.as_mut()) {
                 attributes.retain_until = None;
             }

@@ -24,7 +24,7 @@ record! {
         /// Refuse instead of adding a delete marker. Markers grow the index, so a cluster whose disks are nearly full
         /// takes this command only with this flag or with a version.
         pub without_marker: bool = 6,
-        /// Makes the delete marker an imported one.
+        /// Set if the delete marker is imported from another store. It describes the original marker.
         pub origin: Option<ImportOrigin> = 90 since Schema::THIRD,
     }
 }
@@ -33,7 +33,7 @@ impl CommandHandler for DeleteObject {
     const SINCE: Schema = Schema::SECOND;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
-    // `admit` makes an exception for `never_adds_marker`.
+    // While the disks are nearly full, `proposal::admit` still accepts the command if `never_adds_marker` is true.
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = true;
 

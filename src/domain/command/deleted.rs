@@ -6,8 +6,9 @@ use crate::tables::{self, ExpiryTarget};
 use crate::{CopyAt, Outcome, rules};
 
 record! {
-    /// Records that these garbage copies have been erased. Their rows stay until all earlier messages have arrived or
-    /// expired: a delayed deletion, and any commit with a receipt for the copy, which must predate the erasure.
+    /// Records that these garbage copies have been erased. Their rows stay until no delayed message can refer to them:
+    /// neither a deletion request, nor a commit with a receipt (a file server's proof that it stored the copy) from
+    /// before the erasure.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Deleted as "deletion of copies" {
         /// 1 to `MAX_COPIES_LISTED`.

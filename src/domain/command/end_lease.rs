@@ -5,7 +5,7 @@ use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// Ends a lease and releases its locks.
+    /// Ends the lease under which a mount holds its advisory locks, and releases those locks.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EndLease as "end of a lease" {
         pub user: UserId = 1,

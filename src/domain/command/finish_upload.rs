@@ -20,7 +20,8 @@ record! {
         /// The total size of the upload.
         pub size: u64 = 3,
         pub sha256: Option<Sha256> = 4,
-        /// The cluster's loss counter when the node checked the copies of each extent.
+        /// The counter of events that may have invalidated copies, as it was when the node checked the copies of each
+        /// extent. The command is rejected if it has changed.
         pub losses: u64 = 5,
         /// Overrides the purpose given at the start of the upload.
         pub purpose: Option<UploadPurpose> = 6,
@@ -120,7 +121,7 @@ impl FinishUpload {
         seal(change, self.upload_id, &content, run, self.sha256)
     }
 
-    /// Closes a multipart upload whose parts have all become pieces, and returns its sealed content.
+    /// Closes a multipart upload whose parts `AddPieces` has finished assembling, and returns its sealed content.
     fn seal_multipart(&self, change: &mut StateChange<'_>) -> Result<Content, RuleError> {
         let (upload, parts, pieces) = change.multipart_upload(self.user, self.upload_id)?;
         let unfinished = "the parts of this upload have not been assembled: complete it with the list of its parts";

@@ -5,7 +5,8 @@ use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules};
 
 record! {
-    /// An admin makes a published or reserved name available to others.
+    /// Lets an admin release a cluster-wide bucket name, so that other users can publish it. The name may be in use by
+    /// a bucket, or only reserved.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct FreeBucketName as "freed bucket name" {
         pub user: UserId = 1,

@@ -8,12 +8,13 @@ use crate::tables::{self, keys};
 use crate::{Outcome, RejectionKind, Table, UserId, id_floor, rules};
 
 record! {
-    /// Turns safe mode off and accepts the evidence so far, so that only new evidence turns it on again. Whether or not
-    /// safe mode is on, it releases the orphans that await confirmation.
+    /// Turns safe mode off and accepts the evidence that caused it, so that only new evidence turns it on again.
+    /// Whether or not safe mode is on, it also allows the erasure of orphans (unreferenced copies) that were kept until
+    /// an admin confirms that the index is complete.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LeaveSafeMode as "end of safe mode" {
         pub admin: UserId = 1,
-        /// The reasons that the admin has seen. Any other reason refuses the command.
+        /// The reasons that the admin has seen. The command is rejected if safe mode is also on for another reason.
         pub accepted: Vec<SafeModeReason> = 2,
     }
 }
@@ -42,7 +43,9 @@ impl CommandHandler for LeaveSafeMode {
         }
         let SafeModeEvidence { mut era, highest_era_seen, .. } = safe_mode::evidence(change.store)?;
         if causes.iter().any(|cause| cause.reason.is_rewind()) {
-            // File servers store the era, so the next rollback learns this floor even if the clock has been set back.
+            // The era is a counter that rises with each accepted rollback, and file servers store it. Raising it to at
+            // least the id floor (the value from which new ids continue) lets the cluster learn that floor from them
+            // after another rollback, even if the clock has been set back.
             era = era.max(highest_era_seen).saturating_add(1).max(id_floor::id_floor(change.store)?);
         }
         if causes.iter().any(|cause| cause.reason == SafeModeReason::ReplicasDisagree) {

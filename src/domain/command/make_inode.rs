@@ -69,7 +69,8 @@ impl CommandHandler for MakeInode {
             change.place_file(PathLookup::Vacant(vacant), None, self.user, first)?.0
         };
         if let EntryKind::File(file) = &mut entry.kind {
-            // Both are known only now: a name with a delete marker keeps its id and continues its version numbers.
+            // The file id and the version number are known only now, because a name with a delete marker keeps its id
+            // and continues its version numbers.
             file.current.lineage = Some(PatchLineage { origin: file.current.version, writer: self.writer });
             let mut content = tables::require_content(change.store, file.current.content_id)?;
             content.made_for = entry.file_id;

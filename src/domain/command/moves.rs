@@ -49,7 +49,8 @@ impl Move {
     }
 }
 
-/// A move onto itself or into another tree takes the ordinary path, which refuses it.
+/// Whether the source can become the next version of the destination. This is false for a move onto itself or into
+/// another user's tree, which the code for ordinary moves then refuses.
 fn can_become_version(source: &ResolvedEntry, destination: &ResolvedEntry) -> bool {
     let (from, to) = (&source.entry, &destination.entry);
     !from.is_directory() && !to.is_directory() && from.file_id != to.file_id && from.owner == to.owner
@@ -116,8 +117,8 @@ impl CommandHandler for Move {
             RejectionKind::InvalidRequest,
             "the source and the destination have different owners: copy the file instead of moving it",
         )?;
-        // Replacing the only entry in an implicit source prunes the source, which is then no longer above the
-        // destination.
+        // The paths are compared too. If the replaced destination was the only entry of an implicit source directory,
+        // deleting it has also removed the source, which is then missing from `ancestors`.
         let is_inside = vacant.ancestors.contains(&entry.file_id)
             || (vacant.path.components().starts_with(resolved.path.components())
                 && tables::schema(change.store)? >= Some(Schema::SECOND));

@@ -5,7 +5,8 @@ use crate::rule_error::RuleError;
 use crate::{Outcome, tables};
 
 record! {
-    /// Records both clocks for lifecycle rules where no other command does: in an idle cluster, and after a restore.
+    /// Records cluster time and wall-clock time, by which lifecycle rules measure ages. It is needed when no other
+    /// command records them: in an idle cluster, and after a restore.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct NoteClock as "reading of the clocks" {}
 }

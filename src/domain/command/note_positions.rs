@@ -7,13 +7,15 @@ use crate::tables::{self, MAX_SERVERS};
 use crate::{Outcome, RejectionKind, ServerId};
 
 record! {
-    /// Records a log position before it is sent to file servers. A server that holds a later position than its record
-    /// has received it from a history that this state lacks.
+    /// Records a position of the Raft log for file servers before it is sent to them. This detects a rollback of the
+    /// index: a server that reports a later position than the one recorded for it must have received it from log
+    /// entries that have been lost.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct NotePositions as "note of log positions" {
         pub era: u64 = 1,
         pub index: u64 = 2,
-        /// The servers that were just found to hold no more than their records. Servers without a record get one too.
+        /// The servers whose recorded position is advanced, because they were just found not to be ahead of it. The
+        /// position is also recorded for every server that has none yet.
         pub servers: Vec<ServerId> = 3,
     }
 }

@@ -9,7 +9,8 @@ use crate::terms::{FileRef, Precondition};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Opens a draft of a file that the user may write.
+    /// Opens a draft of a file that the user may write. A draft is a private copy of the file's content, which can be
+    /// patched in several steps and then committed at once.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct OpenDraft as "new draft" {
         pub user: UserId = 1,

@@ -14,7 +14,8 @@ record! {
         pub user: UserId = 1,
         pub file: FileRef = 2,
         pub edit: ContentEdit = 3,
-        /// The edit applies to this draft of the file instead of its current content, and the draft ends.
+        /// If set, the edit applies to this draft (a private copy of the file's content) instead of the current
+        /// content, and the draft is closed.
         pub draft: Option<u64> = 4,
         /// `mtime` defaults to the time of the commit.
         pub set: PosixChange = 5,
@@ -22,11 +23,12 @@ record! {
         pub writer: u64 = 6,
         /// The file must still have this `PatchLineage::origin`: others may have patched it, but not replaced it.
         pub origin: Option<Version> = 7,
-        /// This lease must not have ended.
+        /// If set, the patch is rejected if this lease, under which the mount holds its advisory locks, has ended.
         pub lease: Option<u64> = 8,
         pub precondition: Option<Precondition> = 9,
         pub lock: Option<LockProof> = 10,
-        /// Versions that the edit builds on, at most two. A rollback must not have lost them.
+        /// At most two versions that the edit is based on. The patch is rejected if a rollback of the index may have
+        /// lost one of them.
         pub seen: Vec<Version> = 60 since Schema::THIRD,
     }
 }

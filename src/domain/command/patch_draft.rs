@@ -6,7 +6,8 @@ use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// Changes and renews a draft. An empty edit only renews it.
+    /// Edits a draft (a private, uncommitted copy of a file's content) and postpones its expiry. An empty edit only
+    /// postpones the expiry.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct PatchDraft as "patch of a draft" {
         pub user: UserId = 1,

@@ -38,7 +38,7 @@ impl CommandHandler for PinContent {
             "the duration of a pin must be between one second and one hour",
         )?;
         let closed = tables::content(change.store, id)?.filter(|content| content.state != ContentState::Open);
-        // The reaper removes the first extent or piece first.
+        // An unreferenced content is removed from its start onwards, so it is intact if its beginning still exists.
         let intact = match closed.map(|content| content.layout) {
             Some(ContentLayout::Many(_)) => tables::extent(change.store, id.start())?.is_some(),
             Some(ContentLayout::Pieces(_)) => !tables::pieces_of(change.store, id, 0, 1)?.is_empty(),

@@ -34,7 +34,8 @@ impl CommandHandler for PutPart {
         rules::check_part_number(self.number)?;
         let (upload, parts, _) = change.multipart_upload(user, upload_id)?;
         let same = |part: Part| part.content_id == content_id;
-        // A retry must succeed if the blob is already a part or a piece, or the sender would delete the blob.
+        // A retry must succeed if the blob already belongs to this upload, even once its completion has begun. After a
+        // rejection, the sender would delete the blob.
         let ours = |content: Content| content.part_of == Some(upload_id);
         if tables::part(change.store, upload_id, self.number)?.is_some_and(same)
             || (parts.completing.is_some() && tables::content(change.store, content_id)?.is_some_and(ours))

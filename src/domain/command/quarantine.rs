@@ -34,7 +34,8 @@ record! {
         pub server_id: ServerId = 1,
         /// 1 to `MAX_COPIES_LISTED`.
         pub orphans: Vec<OrphanCopy> = 2,
-        /// The proposing node has not been running since these copies were stored.
+        /// Keeps the orphans until an admin confirms the index. It is set if the proposing node has not run
+        /// continuously since they were stored, so that they may stem from an unnoticed rollback.
         pub needs_confirmation: bool = 3 since Schema::THIRD,
     }
 }

@@ -52,7 +52,8 @@ impl CommandHandler for RaiseSchema {
         )?;
         tables::put_schema(change.store, to)?;
         if to == Schema::THIRD && safe_mode::is_rolled_back(change.store)? {
-            // The rollback was detected before the schema had a floor.
+            // After a rollback, new ids must skip those that the lost history issued. Earlier schemas could not record
+            // that id floor when the rollback was detected, so it is set now.
             let lost_floor = safe_mode::evidence(change.store)?.highest_era_seen;
             id_floor::raise(change.store, change.wall, lost_floor)?;
         }

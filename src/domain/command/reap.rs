@@ -56,7 +56,7 @@ record! {
 impl CommandHandler for Reap {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
-    // A deleted directory may be restored before its children.
+    // During a restore, a permanently deleted directory may arrive before its children, and would be removed as empty.
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;

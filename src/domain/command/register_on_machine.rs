@@ -6,12 +6,12 @@ use crate::record::declare::record;
 use crate::rule_error::RuleError;
 
 record! {
-    /// Registers a file server together with its `server.machine`, so that no write counts it for another machine
-    /// first.
+    /// Registers a file server together with its `server.machine` setting. With two separate commands, a write in
+    /// between could attribute its copy on this server to the wrong machine.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RegisterOnMachine as "registration on a machine" {
         pub server: RegisterServer = 1,
-        /// Empty for the host of the server's URL.
+        /// The machine's name. If it is empty, the host in the server's URL is used as the name.
         pub machine: String = 2,
     }
 }

@@ -22,7 +22,8 @@ record! {
         pub zone: String = 3,
         /// Bytes.
         pub capacity: u64 = 4,
-        /// The incarnation that the data directory stored at its last registration.
+        /// The incarnation that the data directory stored at its last registration. An incarnation identifies one
+        /// registration, so an outdated one reveals a restored or cloned disk.
         pub last: Option<Incarnation> = 5,
         /// The incarnation that it stores for this registration.
         pub next: Option<Incarnation> = 6,

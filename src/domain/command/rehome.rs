@@ -108,10 +108,10 @@ fn resolve_slots(
 ///
 /// - It leaves at least as many healthy copies as there were, or as the policy asks for.
 /// - If no copy is healthy, it drops none, because any of them may be the last.
-/// - It leaves no more copies on servers that stay than the policy asks for. `copies` may have been lowered, and the
-///   sweep for that may have passed.
-/// - From schema 2, it puts a copy on a draining server only to gain one, and then drops none. That server may have
-///   been reported as empty and switched off.
+/// - It leaves no more copies on servers that are up and not draining than the policy asks for. `copies` may have been
+///   lowered meanwhile, and the background scan that removes surplus copies may already have passed this extent.
+/// - From schema 2, it puts a copy on a draining server only if that raises the number of valid copies and no copy is
+///   dropped. That server may have been reported as empty and switched off.
 fn is_safe(change: &StateChange<'_>, old: &[Replica], new: &[Replica]) -> Result<bool, Fault> {
     let before = change.valid_copies(old)?;
     let drops = old.iter().any(|old| new.iter().all(|new| !same_copy(old, new)));

@@ -8,8 +8,9 @@ use crate::tables::{self, ExpiryTarget, IdCounter, MAX_LEASES};
 use crate::{FileId, Outcome, ReadStore, RejectionKind, UserId, rules};
 
 record! {
-    /// Renews a lease, or opens one if none is named. A lease with a lock that its user could not take now is left to
-    /// expire. If checking all its files takes too much work, successive renewals check them in turn.
+    /// Renews the lease under which a mount holds its advisory locks, or opens one if none is named. The renewal is
+    /// rejected if the user has lost the access that one of the locks requires, so that the lease expires. If checking
+    /// all locked files takes too much work, successive renewals check them in turn.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RenewLease as "renewal of a lease" {
         pub user: UserId = 1,
@@ -53,7 +54,8 @@ impl CommandHandler for RenewLease {
 }
 
 impl RenewLease {
-    /// Returns the files that are left for the next renewal. New locks do not join a round, so every round ends.
+    /// Checks the user's access to the locked files, and returns the files that are left for the next renewal. Files
+    /// that are locked later wait for the next pass over all files, so every pass ends.
     fn check_files(&self, store: &dyn ReadStore, id: u64, lease: &Lease) -> Result<Vec<FileId>, RuleError> {
         let round = if lease.unchecked.is_empty() { &lease.files } else { &lease.unchecked };
         let mut files = round.iter().copied().filter(|file| lease.files.binary_search(file).is_ok());

@@ -6,12 +6,13 @@ use crate::safe_mode::{self, SafeModeReason};
 use crate::{Outcome, ServerId, id_floor};
 
 record! {
-    /// Turns safe mode on and raises the id floor, because a file server has seen a log position that the directory
-    /// lacks.
+    /// Reports a rollback of the index: a file server has seen a log position that the directory lacks. This turns safe
+    /// mode on, and makes new ids skip those that the lost history may have issued.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ReportRewind as "report of a rewound log" {
         pub server_id: ServerId = 1,
-        /// The directory's era at the comparison. The report is void once an operator has accepted a rewind since.
+        /// The directory's era when the positions were compared. The era rises whenever an operator accepts a rollback,
+        /// and the report is ignored if it has changed since.
         pub era: u64 = 2,
         /// The highest index that the directory can have sent to that server.
         pub index: u64 = 3,

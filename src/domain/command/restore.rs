@@ -88,7 +88,8 @@ fn put(
         BackupRow::Group(id, group) => put_group(change, id, &group, restore),
         BackupRow::Key(key, row) => put_key(change, key, *row, taken_at, restore),
         BackupRow::Policy(policy) => {
-            // The contents have arrived under the new cluster's own policy, which may ask for fewer copies.
+            // The data was uploaded under the new cluster's own policy, which may ask for fewer copies than the
+            // restored one. `replace_policy` starts the background scan that adds the missing copies.
             if tables::schema(change.store)? >= Some(Schema::THIRD) && !HealthBug::RestoreWithoutSweep.is_injected() {
                 return replace_policy(change, &policy).map(drop);
             }
@@ -160,7 +161,8 @@ fn put_version(
         return Ok(());
     }
     if old.file.shared > 0 {
-        // Versions arrive newest first. The one that it shared bytes with may have been skipped as damaged.
+        // Versions arrive newest first. The newer version with which this one shared bytes may have been skipped as
+        // damaged, so the shared size is checked against the version that was actually restored.
         let newer = if file.kept > 0 { tables::version(change.store, id, file.oldest)? } else { None };
         let newer = newer.as_ref().map_or(&file.current, |newer| &newer.file);
         let is_patch = (newer.origin()..newer.version).contains(&old.file.version);

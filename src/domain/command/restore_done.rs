@@ -63,7 +63,8 @@ impl CommandHandler for RestoreDone {
         )?;
         let detail = "the backup lacks a document or the name of a bucket: verify the backup";
         require(restore.missing_bucket_rows == 0, RejectionKind::InvalidRequest, detail)?;
-        // The rules would at once delete what has become due since the backup, which may be the reason for the restore.
+        // Enter safe mode, which suspends lifecycle rules. They would otherwise at once delete the objects that have
+        // expired since the backup, and the restore may be meant to recover just those.
         if restore.buckets > 0 && tables::buckets(change.store)?.iter().any(|(_, bucket)| bucket.has_lifecycle) {
             let detail =
                 "a backup with lifecycle rules was restored: review them with `ringmaster bucket lifecycle --dry-run`";

@@ -10,13 +10,13 @@ const STEADY_MS: u64 = 10 * 60 * 1000;
 
 record! {
     /// Marks a server down and removes it from the ring. The cost is independent of the number of its copies. They stop
-    /// counting, so each extent's next replica becomes the primary at once.
+    /// counting towards redundancy, so where one was the primary, the extent's next replica takes over at once.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ServerDown as "death of a file server" {
         pub server_id: ServerId = 1,
         pub epoch: Epoch = 2,
-        /// The incarnation that the leader found unresponsive. The command is rejected if the server has registered
-        /// since.
+        /// Identifies the registration under which the leader found the server unresponsive. The command is rejected if
+        /// the server has registered again since.
         pub incarnation: Option<Incarnation> = 3,
     }
 }

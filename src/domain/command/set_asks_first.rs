@@ -6,7 +6,8 @@ use crate::rule_error::RuleError;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// Sets whether shares from unfamiliar users need the user's acceptance. Pending shares stay pending.
+    /// Sets whether the user must accept shares from owners with whom the user has no group in common. Pending shares
+    /// stay pending.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetAsksFirst as "wish to be asked first" {
         pub user: UserId = 1,

@@ -25,7 +25,8 @@ impl CommandHandler for SetBucket {
 
     fn act(&self, change: &mut StateChange<'_>) -> Result<Outcome, RuleError> {
         let mut resolved = rules::own_bucket(change.store, self.user, &self.bucket)?;
-        // Programs set the private ACL on buckets that are private already, which every key may do.
+        // Some S3 clients set the private ACL on a bucket that is already private. That changes nothing, so it does not
+        // need the `manage` right.
         let has_acl = tables::bucket(change.store, resolved.entry.file_id)?.is_some_and(|row| row.acl.is_some());
         if has_acl || !matches!(self.change, BucketChange::Acl { to: None }) {
             rules::check_manage(change.store)?;

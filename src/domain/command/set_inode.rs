@@ -29,7 +29,8 @@ impl CommandHandler for SetInode {
         rules::check_update(change.store, self.user, &resolved, None, change.tokens(self.lock.as_ref()))?;
         change.end_void_lock(&resolved.entry)?;
         let base = resolved.entry.posix();
-        // A version under object lock keeps its own time. Only mounts then show the new one.
+        // The modification time stored in a version under object lock is not changed. The new time is then only in the
+        // POSIX attributes, which mounts show.
         if resolved.entry.file().is_some_and(|file| rules::check_destroy(&file.current, change.clocks(), false).is_ok())
         {
             resolved.entry.set_version_mtime(self.set.mtime);

@@ -10,7 +10,7 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetMachine as "machine of a file server" {
         pub server_id: ServerId = 1,
-        /// Empty for the host of the server's URL.
+        /// The machine's name. If it is empty, the host in the server's URL is used as the name.
         pub machine: String = 2,
     }
 }

@@ -38,7 +38,8 @@ pub(super) fn replace_policy(change: &mut StateChange<'_>, policy: &Policy) -> R
     Ok(Outcome::Done)
 }
 
-/// Raises `copies` and `min_copies` as far as the policy allows for the machines that serve now.
+/// Raises `copies` to 2 once two machines accept files, and `min_copies` to 2 once three do. Each happens only once,
+/// and only if the policy's corresponding `raises_` flag is set.
 pub(super) fn grow_policy(change: &mut StateChange<'_>) -> Result<(), RuleError> {
     let mut policy = change.policy.clone();
     if !(policy.raises_copies || policy.raises_min_copies) {

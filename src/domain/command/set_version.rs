@@ -121,7 +121,8 @@ impl SetVersion {
             VersionChange::RetainUntil { retain, bypass_governance } => {
                 rules::check_lock_enabled(history)?;
                 let (present, clocks) = (attributes.retain_until, change.clocks());
-                // Clients send the bypass header with extensions too, which need no special right.
+                // Try without the bypass first. Clients also send the bypass header when they only extend the retention
+                // period, which needs no special right.
                 attributes.retain_until = match rules::changed_retain_until(present, *retain, clocks, false) {
                     Err(RuleError::Rejected(refusal))
                         if *bypass_governance && refusal.kind == RejectionKind::Forbidden =>

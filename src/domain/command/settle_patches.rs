@@ -7,7 +7,8 @@ use crate::tables::{self, keys};
 use crate::{ContentId, FileId, Outcome, Sha256, Table};
 
 record! {
-    /// Ends the background work on a patched file, unless it has been patched again.
+    /// Finishes the background compaction and hashing of a patched file: stores its digest, and removes it from the
+    /// `Patched` queue unless it has been patched again.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SettlePatches as "end of compaction" {
         pub file_id: FileId = 1,

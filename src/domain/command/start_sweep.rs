@@ -6,7 +6,8 @@ use crate::rows::SweepKind;
 use crate::rule_error::RuleError;
 
 record! {
-    /// Starts a sweep over all files. If a sweep is running, it gets another pass.
+    /// Starts a sweep, which is a background scan of all files that adjusts or rebalances their copies. If a sweep of
+    /// this kind is running, it gets another pass.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct StartSweep as "start of a sweep" {
         pub kind: SweepKind = 1,

@@ -6,7 +6,8 @@ use crate::rule_error::RuleError;
 use crate::{Outcome, tables};
 
 record! {
-    /// Stops a sweep. It stays recorded as paused, so that it does not restart automatically before a server joins.
+    /// Stops a sweep, which is a background scan of all files. It stays recorded as paused, so that it does not restart
+    /// automatically before a server joins.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct StopSweep as "end of a sweep" {
         pub kind: SweepKind = 1,

@@ -45,9 +45,9 @@ impl CommandHandler for WriteOff {
     }
 }
 
-/// Copies on servers that are down or draining leave the record without becoming garbage, so an inventory finds and
-/// adopts them if their disk returns. Damaged copies on other servers stay, because their intact ranges can still be
-/// read.
+/// Marks one extent as lost, and returns whether it changed. Copies on servers that are down or draining are removed
+/// from its replica list but not scheduled for deletion, so an inventory finds and adopts them if their disk returns.
+/// Damaged copies on other servers stay, because their intact ranges can still be read.
 fn write_off(change: &mut StateChange<'_>, at: ExtentAt, extent: Extent) -> Result<bool, Fault> {
     let mut replicas = Vec::new();
     for replica in &extent.replicas {

@@ -1,11 +1,12 @@
-//! The conditions under which a measurement stays valid.
+//! The conditions under which a measurement of the data's redundancy stays valid.
 
 use crate::redundancy::{Margin, RedundancyModel};
 use crate::rows::{ReplicaTally, Server, Sweep, SweepKind};
 use crate::{Fault, ReadStore, query, tables};
 
-/// Everything whose change can leave an existing extent short of the target. While it is unchanged, only background
-/// jobs change the copies of an extent, and they do not lower its margin below the target.
+/// All state whose change can leave an existing extent with less redundancy than the policy's target. While it is
+/// unchanged, only background jobs change the copies of an extent, and they do not lower its redundancy below the
+/// target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct MeasurementConditions {
     /// The servers without their counters, which every write changes.
@@ -13,7 +14,8 @@ pub(super) struct MeasurementConditions {
     target: Margin,
     /// Rises when a copy is reported as damaged or missing, among other events.
     losses: u64,
-    /// The copies sweep without its progress. It reveals a policy change that was reverted.
+    /// The background scan that follows a change of `copies`, without its progress. It reveals a policy change even if
+    /// that was reverted and `target` is the same again.
     sweep: Option<Sweep>,
     is_restoring: bool,
 }

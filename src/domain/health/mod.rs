@@ -30,7 +30,8 @@ pub fn page_rows() -> usize {
 /// When the storage fails.
 pub fn report(store: &dyn ReadStore, last: Option<&RedundancyMeasurement>) -> Result<RedundancyReport, Fault> {
     let copies = tables::servers(store)?.iter().map(Server::named).fold(0, u64::saturating_add);
-    // The counters only save an attempt that is unlikely to reach the end.
+    // Measure now if the servers' counters suggest that all extents fit into one page. The counters only avoid a futile
+    // attempt, and are not used as a result.
     if copies <= (page_rows() * RedundancyModel::read(store)?.target().disks) as u64
         && let Some(measurement) = RedundancyScan::default().add(RedundancyScanPage::read(store, None, page_rows())?)
     {

@@ -1,4 +1,4 @@
-//! A scan of all extents, in pages that may each see another state.
+//! Measures redundancy by scanning all extents. Each page of the scan may read a different snapshot of the index.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -96,7 +96,8 @@ impl RedundancyScanPage {
                 _ if content.is_dead() => Vec::new(),
                 ContentLayout::One(extent) => vec![(start, extent.clone())],
                 ContentLayout::Many(_) => tables::extents_of(store, start.content_id, start.offset, rows_left + 1)?,
-                // The scan reaches the contents that these refer to.
+                // Multipart and patched contents have no extents of their own. They refer to other contents, which the
+                // scan visits separately.
                 ContentLayout::Pieces(_) | ContentLayout::Slices(_) => Vec::new(),
             };
             if extents.len() > rows_left {
@@ -126,7 +127,8 @@ fn tallies(store: &dyn ReadStore) -> Result<Vec<ReplicaTally>, Fault> {
     Ok(tables::servers(store)?.iter().map(Server::tally).collect())
 }
 
-/// `None` for a part of a deleted file, which stays live until that file is reaped. `deleted` caches such parts.
+/// The file or upload that a content belongs to. Returns `None` for a part of a deleted multipart file, because such a
+/// part looks live until the file is removed in the background. `deleted` caches these parts.
 fn owner(
     store: &dyn ReadStore,
     id: ContentId,
@@ -149,8 +151,8 @@ fn owner(
     }))
 }
 
-/// Whether repair could improve an under-replicated extent, but would find it neither in the queue nor through a
-/// server.
+/// Whether the repair job could improve an under-replicated extent but would not find it: the extent is not in the
+/// repair queue, and has no copy that is stale or on a server that is down.
 fn is_unqueued(
     store: &dyn ReadStore,
     model: &RedundancyModel,
@@ -159,7 +161,8 @@ fn is_unqueued(
     extent: &Extent,
 ) -> Result<bool, Fault> {
     let holders: Vec<&Server> = model.holders(&extent.replicas).collect();
-    // Repair finds a copy that is stale, or whose server is down, through that server.
+    // The repair job scans the copies of servers that are down or have stale copies, so it finds those extents without
+    // the queue.
     if holders.is_empty() || holders.len() < extent.replicas.iter().filter(|replica| !replica.damaged).count() {
         return Ok(false);
     }
@@ -257,7 +260,8 @@ impl RedundancyMeasurement {
         Ok(!self.examples.is_empty() || has_queued_repairs(store)?)
     }
 
-    /// The report for the one state that the whole scan has read.
+    /// Converts the measurement into a report without rechecking it. This is valid only if the whole scan has read a
+    /// single snapshot.
     pub(super) fn into_report(self) -> RedundancyReport {
         RedundancyReport { examples: self.examples.into_values().flatten().collect(), ..self.report }
     }
@@ -289,8 +293,8 @@ impl RedundancyMeasurement {
         if report.endangered().bytes == 0 {
             report.bytes_to_copy = 0;
         }
-        // An extent that was written since is queued for repair, unless it has all that the accepting servers can
-        // provide.
+        // An extent that was written after the scan may be under-replicated. It is then either queued for repair, or
+        // has as much redundancy as the servers that accept files can provide. Lower the bound for both cases.
         if has_queued_repairs(store)? {
             report.weakest = report.weakest.weakest(ONE_COPY);
         }

@@ -14,12 +14,14 @@ pub struct DataAmount {
     pub bytes: u64,
 }
 
-/// The default value says that nothing is known.
+/// How much data has less redundancy than the policy's target. The default value says that nothing is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RedundancyReport {
-    /// Whether all data was measured under the present conditions. Otherwise more may be short than is reported.
+    /// Whether all data was measured with the present servers and policy. Otherwise more data may be under-replicated
+    /// than is reported.
     pub is_current: bool,
-    /// The data that is short of the target, by the number of copies that count. A file counts with its weakest extent.
+    /// The under-replicated data, indexed by its number of valid copies. A file is counted under the extent that has
+    /// the fewest.
     pub by_copies: [DataAmount; MAX_COPIES as usize + 1],
     /// Unreadable data that an admin has written off. It is part of no other field.
     pub written_off: DataAmount,
@@ -48,7 +50,7 @@ impl RedundancyReport {
         })
     }
 
-    /// The pending repairs, which are 0 only if nothing is queued and no file was found short.
+    /// The number of pending repairs. It is 0 only if nothing is queued and no file was found to be under-replicated.
     pub fn pending(&self, maintenance: &MaintenanceBacklog) -> u64 {
         match maintenance.pending() {
             0 => self.short_files(),

@@ -38,8 +38,8 @@ actions! {
     GetObjectVersionAcl = 9,
     PutObjectAcl = 10,
     PutObjectVersionAcl = 11,
-    /// Sending a shared ACL with a new object. Policies call it `PutObjectAcl`, but the ACL of the object that is
-    /// overwritten has no say in it.
+    /// Sending, with a new object, an ACL that gives others access. Policies call it `PutObjectAcl`, but the ACL of the
+    /// object that is overwritten is not consulted.
     PutNewObjectAcl = 12,
     GetObjectTagging = 13,
     GetObjectVersionTagging = 14,

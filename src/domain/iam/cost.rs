@@ -1,7 +1,8 @@
 //! Estimates the work of evaluating a policy, in the nominal nanoseconds of
 //! [`WorkAllowance`](crate::allowance::WorkAllowance).
 //!
-//! These numbers decide where commands stop, so changing one needs a new schema.
+//! A command stops when its estimated work reaches a limit, and all replicas must stop at the same step. Changing one
+//! of these numbers therefore needs a new schema.
 
 use super::pattern::search_cost;
 use crate::path::MAX_PATH_BYTES;
@@ -13,7 +14,7 @@ const LOAD_ELEMENT: usize = 150;
 const COMPARE_ELEMENT: usize = 10;
 /// Looking up the value of a condition, or preparing an evaluation.
 const LOOKUP: usize = 200;
-/// One comparison of a search.
+/// One character comparison while a text is searched for a part of a wildcard pattern.
 const SEARCH_STEP: usize = 4;
 /// The length of a typical action's name.
 const ACTION_BYTES: usize = 16;
@@ -57,7 +58,8 @@ impl PolicyCost {
         cost
     }
 
-    /// The cost of `count` evaluations for a path or its ancestors, which share their searches.
+    /// The cost of `count` evaluations for a path or its ancestors. Wildcard searches in the path are charged only
+    /// once, because their results are cached.
     pub(crate) fn of_evaluations(self, count: usize, path: &[String]) -> usize {
         count * self.evaluation + self.per_path_byte * path.iter().map(|name| name.len() + 1).sum::<usize>()
     }

@@ -61,7 +61,7 @@ fn effect(
     let matcher = PatternMatcher { variables: variables.as_ref(), searches };
     let any = |patterns: &[PolicyPattern], text: &str| patterns.iter().any(|pattern| matcher.matches(pattern, text));
     let applies = |statement: &PolicyStatement| {
-        // A condition that cannot be decided counts against the request.
+        // If a condition cannot be evaluated, a `Deny` applies and an `Allow` does not.
         let if_undecided = statement.effect == PolicyEffect::Deny;
         names_requester(statement, request) != statement.not_principals
             && any(&statement.actions, &action) != statement.not_actions

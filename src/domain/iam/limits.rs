@@ -12,7 +12,8 @@ use crate::{RejectionKind, UserId};
 /// Amazon's limits.
 pub const MAX_POLICY_BYTES: usize = 20 * 1024;
 pub const MAX_ACL_GRANTS: usize = 100;
-/// Text and statements together. A document of nothing but wildcards compiles to less than this.
+/// Maximum encoded size of a policy's text and compiled statements together. Even a document of nothing but wildcards
+/// stays below this.
 const MAX_COMPILED_BYTES: usize = 8 * MAX_POLICY_BYTES;
 /// Each condition reads a value of up to 4 KiB.
 const MAX_CONDITIONS: usize = 200;

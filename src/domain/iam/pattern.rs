@@ -67,8 +67,9 @@ pub(super) fn matches(pattern: &PolicyPattern, text: &str, variables: Option<&Po
 
 /// The last searches of each pattern, for one policy and one requester. It never changes a result.
 ///
-/// A search finds the earliest end of the pattern's inner segments, which also decides every prefix of its text. So the
-/// actions on one key cost one search together, and so do the folders of one path if the deepest is evaluated first.
+/// A search finds the earliest position by which the segments between the pattern's first and last `*` have all
+/// matched. That position also gives the result for every prefix of the text. So one search serves all actions on one
+/// key, and all folders of one path if the deepest is evaluated first.
 #[derive(Default)]
 pub(crate) struct SearchCache(RefCell<BTreeMap<*const PatternPart, Vec<CachedSearch>>>);
 

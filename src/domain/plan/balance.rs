@@ -59,7 +59,8 @@ pub fn ineligibility_reasons<'a>(
 
 /// Whether the largest surplus and the largest deficit of primaries together exceed `percent` of the mean.
 ///
-/// Sole copies move only when an operator asks for it, because afterwards the loss of any one server loses files.
+/// Always false if files have only one copy. They are then rebalanced only at an operator's request, because once they
+/// are spread over all servers, the loss of any server loses files.
 pub(super) fn is_uneven(view: &ClusterView, percent: u32) -> bool {
     view.copies > 1 && ServerLoads::of(view, members(view)).are_uneven(percent)
 }
@@ -162,7 +163,8 @@ impl ServerLoads {
         let (before, after) = (view.model.margin_on(&current), view.model.margin_on(&goal));
         let is_interleaved = after.zones > 1 || self.has_shared_machines;
         let is_as_spread = before.covers(after);
-        // A full server may be the only one of its zone or machine.
+        // Skip a move that would reduce redundancy, such as one away from a full server that is the only one in its
+        // zone or on its machine.
         if !view.model.allows(before, after) {
             return None;
         }

@@ -18,7 +18,8 @@ const MIN_ROWS_PER_SERVER: usize = 16;
 /// Maximum servers per round, including removed servers that still have garbage rows.
 const MAX_SERVERS: usize = 2_000;
 
-/// Passes are at least the linger period divided by this number apart, so an erasure can be that much late.
+/// The minimum interval between passes is the linger period (the time for which garbage is kept) divided by this
+/// number. An erasure can be late by that interval.
 const RESCAN_DIVISOR: u64 = 4;
 
 /// The progress of the garbage scan on each server.
@@ -67,8 +68,9 @@ impl GarbagePosition {
 }
 
 impl MaintenancePlanner<'_> {
-    /// Plans the erasure of copies that have been listed for long enough, unless safe mode or a backup's hold forbids
-    /// it. An erasure planned before a hold covers only earlier garbage, which the backup's index cannot name.
+    /// Plans the erasure of copies that have been garbage for long enough, unless safe mode is on or a running backup
+    /// has suspended erasure with a hold. An erasure that was planned before the hold is harmless: its copies were
+    /// garbage before the backup read the index, so the backup does not need them.
     pub(super) fn garbage(&mut self) -> Result<(), Fault> {
         let mut position = std::mem::take(&mut self.plan.round.garbage);
         if tables::count_holds(self.store, 1)? > 0 || safe_mode::is_on(self.store)? {
@@ -113,8 +115,8 @@ impl MaintenancePlanner<'_> {
                 } else {
                     row.since.plus_ms(linger_ms).max(backup_retention::retained_until(self.store, row)?)
                 };
-                // One refused upload marks every server as low on space, which is not reason enough to end a
-                // quarantine.
+                // An orphan's quarantine is cut short only if its server is actually full. `low_on_space` is not
+                // enough, because one refused upload puts every server into it.
                 let needs_space = low_on_space.contains(id) && (is_full || !is_orphan);
                 if due_at <= now || (row.since < self.observed.unread_before && needs_space) {
                     // The erasure may fail, so the row must be checked again.
@@ -125,7 +127,8 @@ impl MaintenancePlanner<'_> {
                     }
                     if tables::is_garbage_obsolete(self.store, *copy)? { &mut obsolete } else { &mut due }.push(*copy);
                 } else {
-                    // Garbage that is listed later may be due long before an orphan.
+                    // Scan again within one linger period, because new garbage may become due long before a quarantined
+                    // orphan does.
                     let due_at = due_at.min(now.plus_ms(linger_ms));
                     pass.next_due = Some(pass.next_due.map_or(due_at, |next| next.min(due_at)));
                 }

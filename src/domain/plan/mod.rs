@@ -47,7 +47,8 @@ use ringmaster_types::simulation::tuned;
 const REAP_ROWS: u32 = 300;
 /// Rows per `HandOver`, a rough estimate. It is larger because removals are rare and a user waits for them.
 const HANDOVER_ROWS: u32 = 800;
-/// Pages that a sweep reads per call, since most extents need no work.
+/// Pages that a sweep (a background scan of all extents) reads per call. It reads several, since most extents need no
+/// work.
 const SWEEP_PAGES: usize = 16;
 
 /// Maximum rows read per source and call. The resulting work fits into one command.
@@ -376,7 +377,8 @@ impl MaintenancePlanner<'_> {
             }
         }
         if kind == SweepKind::Balance && window.done {
-            // Another pass would not improve the balance.
+            // If the servers are still unbalanced after a full pass, another one would not help. `short` pauses the
+            // sweep, so that it is not started again at once.
             window.short |= loads.are_uneven(tables::policy(self.store)?.rebalance_percent);
         }
         window.extents.sort_by_key(|pending| (pending.counted, pending.size));
@@ -408,7 +410,8 @@ impl MaintenancePlanner<'_> {
             None if !copying => window.short = true,
             None => {
                 let lacks = self.view.healthy_copies(extent) < self.view.copies;
-                // If some server could take a copy, the obstacle is temporary, and no server event will signal its end.
+                // If some server could take a copy, the obstacle is temporary. No server event will restart the sweep
+                // when it ends, so the extent is queued for repair.
                 let is_transient = lacks && self.view.has_eligible_target(extent);
                 window.short |= lacks;
                 // A surplus copy cannot be dropped while a holder is suspect.

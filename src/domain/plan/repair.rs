@@ -38,7 +38,8 @@ pub struct ExtentRepair {
     /// Garbage copies on the servers in `targets` and `verify`. They are never adopted, but replaced by a copy with a
     /// new id, which a delayed erasure cannot hit.
     garbage: BTreeMap<ServerId, Vec<CopyId>>,
-    /// Servers with a released copy that is not erased yet and that the extent needs.
+    /// Servers with a released copy that the extent needs. A released copy has been dropped from the replica list and
+    /// scheduled for deletion, but is not erased yet.
     released: Vec<ServerId>,
     model: Arc<RedundancyModel>,
     /// Servers in the replica list that are not up, such as draining ones.
@@ -167,7 +168,8 @@ fn plan_extent(
         repair.targets.truncate(repair.missing + repair.verify.len() + SPARE_TARGETS);
         let best: Vec<ServerId> = holders.iter().chain(repair.targets.iter().take(repair.missing)).copied().collect();
         if counted >= view.copies && best.len() >= view.copies && !repair.may_keep_only(&best) {
-            // A drain that could not release its copy afterwards waits without copying.
+            // Even with new copies on the best targets, the copy on the draining server could not be dropped without
+            // losing redundancy. So the drain waits and copies nothing.
             repair.targets.clear();
         }
     }
@@ -215,7 +217,8 @@ impl ExtentRepair {
         self.released.contains(&id)
     }
 
-    /// Whether the record may drop every copy but good ones on these servers.
+    /// Whether the replica list may be replaced by valid copies on just these servers without an unacceptable loss of
+    /// redundancy.
     fn may_keep_only(&self, servers: &[ServerId]) -> bool {
         let recorded: Vec<Replica> = self.replicas.iter().map(|(replica, _)| *replica).collect();
         self.model.may_replace(&recorded, servers)
@@ -304,7 +307,8 @@ impl ExtentRepair {
     #[doc(hidden)]
     pub fn relied_on(&self, change: &ReplicaSetChange) -> Vec<(ServerId, CopyId)> {
         let stays = |id: ServerId| change.slots.iter().any(|slot| server_of(slot) == id);
-        // A copy that was just made or verified takes the place of one on a dead server.
+        // Dropping a copy on a server that is down needs no verification of the others if a copy was just made or
+        // verified.
         let has_fresh = change.slots.iter().any(|slot| matches!(slot, ReplicaSlot::Made(_)));
         let drops = |(replica, state): &(Replica, ReplicaState)| {
             !(stays(replica.server_id) || (has_fresh && *state == ReplicaState::Gone))

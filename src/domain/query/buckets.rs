@@ -18,7 +18,7 @@ use crate::tables::{self, keys};
 use crate::terms::FileRef;
 use crate::{Fault, FileId, ReadStore, Table, UserId, WallTime};
 
-/// A bucket with its small settings.
+/// A bucket with the settings in its own row, which exclude the policy, CORS rules, lifecycle rules and tags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedBucket {
     pub file_id: FileId,
@@ -85,7 +85,8 @@ pub struct BucketPage {
     pub username: String,
 }
 
-/// A name that is published or reserved.
+/// A cluster-wide bucket name. It is either published by a bucket, or stays reserved for the owner of a bucket that was
+/// public under it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketNameStat {
     pub name: String,
@@ -259,7 +260,8 @@ fn bucket_page(
     let mut names: Vec<&str> = own.iter().map(|(name, _)| name).chain(candidates.keys()).map(String::as_str).collect();
     names.sort_unstable();
     names.dedup();
-    // Own entries beyond the last one that was read are unknown.
+    // The page must end before the last entry that was read from the user's root, because unread entries may sort
+    // between it and later published names.
     let horizon = own.get(limit).map(|(name, _)| name.as_str());
     let mut last = None;
     for name in names {

@@ -11,9 +11,10 @@ pub(super) const MAX_READS: usize = 10_000;
 /// The nominal nanoseconds of policy evaluation that count as one read.
 const WORK_PER_READ: usize = 8_000;
 
-/// An upper bound of the work of decoding a stored policy and deciding access to one entry. Searches have their own
-/// limit, so their share is capped. Charging at load covers every rule that evaluates a policy; a page that caches a
-/// policy charges its further uses.
+/// An upper bound of the work of decoding a stored policy of this size and deciding access to one entry. The first term
+/// covers wildcard searches, and is capped because a policy may contain only a limited number of them. The work is
+/// charged whenever a policy is read from the store, which covers every rule that evaluates one. Code that caches a
+/// policy must charge its further evaluations itself.
 fn work_of_policy(bytes: usize) -> usize {
     2_000 * bytes.min(1_000) + 30 * bytes
 }

@@ -75,7 +75,8 @@ fn page(
         return Ok(if from.is_some() { FeedReadResult::Expired } else { FeedReadResult::Unsubscribed });
     };
     let (generation, next) = (recovery::generation_counter(store)?, from.map_or(feed.next, |from| from.next));
-    // A recipient can lose access without an event in this feed. All terms only rise.
+    // The recipient of a share can lose access without an event in this feed. Adding the counters of such losses to the
+    // epoch expires the recipient's position. All summands only rise, so the sum never returns to an earlier value.
     let mut epoch = feed.epoch;
     for concerned in [user, tree].into_iter().filter(|_| !watched.is_own) {
         epoch = epoch.saturating_add(tables::access_losses(store, concerned)?);
@@ -118,8 +119,9 @@ impl FeedViewer<'_> {
         let follows_moves = self.watched.is_own
             && !self.has_denials
             && self.store.scope().and_then(|it| it.bound_to).is_none_or(|top| top == id);
-        // The loss of access to a former ancestor is not recognised below, and the move away from it may be on a later
-        // page.
+        // The checks below recognise lost access only on the watched entry and its present ancestors, and the event of
+        // its move may be on a later page. So any event from a time when the entry was elsewhere counts as a possible
+        // loss of access.
         let was_elsewhere = |place: &EventLocation| {
             let depth = place.above.iter().chain([&event.file_id]).position(|above| *above == id);
             let was_renamed = self.has_denials && !place.path.components().starts_with(self.watched.path.components());
@@ -168,7 +170,7 @@ impl FeedViewer<'_> {
         };
         let top = self.watched.path.components();
         let names: Vec<String> = top.iter().chain(place.path.components().iter().skip(depth)).cloned().collect();
-        // By id, because the bucket may have been renamed since.
+        // The bucket is looked up by id, because it may have been renamed since the event.
         if let Some(bucket) = place.above.get(1)
             && let Some((_, folder)) = names.split_last()
             && self.hidden.hides(self.tree, *bucket, folder, top.len())?
@@ -184,7 +186,8 @@ impl FeedViewer<'_> {
 /// # Errors
 /// When the storage fails.
 pub fn feed(store: &dyn ReadStore, tree: UserId) -> Result<Option<Feed>, Fault> {
-    // A lost history has used the same event numbers. A new epoch expires its cursors and keeps sequencers rising.
+    // After a restore or a rollback, event numbers are used again. Raising the epoch to the id floor, which rises on
+    // each such occasion, expires old cursors and keeps the `sequencer` values of S3 notifications increasing.
     let floor = recovery::id_floor(store)?;
     Ok(tables::live_feed(store, tree)?.map(|feed| Feed { epoch: feed.epoch.max(floor), ..feed }))
 }

@@ -79,7 +79,8 @@ pub fn due(store: &dyn ReadStore, now: ClusterTime) -> Result<bool, Fault> {
     Ok(false)
 }
 
-/// Whether a `Reap` at `now` would find something. `unread_before` is as in [`command::Reap`](crate::command::Reap).
+/// Whether a `Reap` at `now` would find permanently deleted entries or unreferenced contents to remove. `unread_before`
+/// is as in [`command::Reap`](crate::command::Reap).
 ///
 /// # Errors
 /// When the storage fails.

@@ -9,7 +9,8 @@ use crate::rows::{ContentLayout, Extent, ReplicaTally, Server};
 use crate::tables::{self, keys};
 use crate::{ClusterTime, ContentId, ExtentAt, Fault, ReadStore, ServerId};
 
-/// Maximum extents, parts and contents read. The others count as pending until they are released.
+/// Maximum extents, parts and contents read. Deleted extents beyond this limit are not recognised, so their repairs are
+/// reported as pending until they are released.
 const MAX_ROWS: usize = 10_000;
 
 /// The dead contents, and the parts that only they refer to.
@@ -39,7 +40,8 @@ impl DeletedExtents {
             let extents = match content.layout {
                 ContentLayout::One(extent) => vec![(id.start(), extent)],
                 ContentLayout::Many(_) => tables::extents_of(store, id, 0, left)?,
-                // Its sources are released, and counted here, after it has been reaped.
+                // A patched content only refers to other contents. Those become unreferenced, and are counted here,
+                // after it has been removed.
                 ContentLayout::Slices(_) => Vec::new(),
                 ContentLayout::Pieces(_) => {
                     contents.extend(exclusive_parts(store, id, &mut left)?);

@@ -38,7 +38,8 @@ pub fn copy_state(store: &dyn ReadStore, copy: CopyAt) -> Result<CopyState, Faul
     Ok(if listed && !tables::is_garbage_obsolete(store, copy)? { CopyState::Garbage } else { CopyState::Unknown })
 }
 
-/// Finds the released copies that a live extent still needs.
+/// Finds the released copies that a live extent still needs for its redundancy. A released copy has been dropped from
+/// the replica list and scheduled for deletion.
 pub struct ErasureChecker {
     model: Arc<RedundancyModel>,
     servers: Vec<Server>,

@@ -43,7 +43,8 @@ impl<'a> HiddenFolders<'a> {
         };
         let Some(BucketVisibility { denials, cost, hidden }) = bucket else { return Ok(false) };
         let (mut evaluated, mut is_hidden) = (Vec::new(), false);
-        // The deepest folder comes first, because its searches also decide its ancestors.
+        // The deepest folder is evaluated first, because the cached wildcard matches for its path also give the results
+        // for its ancestors.
         for folder in (top.max(1)..=path.len()).rev().map(|depth| &path[..depth]) {
             let key = folder.join("/");
             if let Some(known) = hidden.get(&key) {
@@ -56,7 +57,7 @@ impl<'a> HiddenFolders<'a> {
             self.store.charge(cost.of_evaluations(evaluated.len(), path));
         }
         for (key, is_denied) in evaluated.into_iter().rev() {
-            // Building, comparing and storing the key.
+            // Charge for building, comparing and storing the key.
             self.store.charge(4 * key.len());
             is_hidden |= is_denied;
             hidden.insert(key, is_hidden);

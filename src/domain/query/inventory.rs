@@ -10,7 +10,8 @@ use crate::rule_error::{RuleError, reject, split_rejection};
 use crate::tables;
 use crate::{BlobId, CopyAt, CopyId, CopySum, Epoch, Fault, ReadStore, RejectionKind, Replica, ServerId};
 
-/// Maximum number of copies in one sum. A file server sums a few thousand at a time.
+/// Maximum number of copies in one `CopySum`, the digest by which a range of copies is compared. A file server sums a
+/// few thousand at a time.
 const MAX_SUMMED: usize = 100_000;
 
 /// One blob in a file server's inventory report.
@@ -132,7 +133,8 @@ fn find_surplus(
             // A copy other than the recorded one was left by a repair whose commit was lost, and may be the only good
             // one. The next repair adopts it, or drops the server from the extent.
             (Some(_), Some(_)) => None,
-            // A copy of a written-off extent is adopted without delay.
+            // A copy of an extent that was written off as lost is returned regardless of its age, so that it can be
+            // adopted without delay.
             (Some(reported), None) if tables::lost_blob(store, item.blob_id)?.is_some() => Some(reported.copy_id),
             (Some(reported), None) => (reported.age_ms >= grace_ms).then_some(reported.copy_id),
             (None, Some(recorded)) => {

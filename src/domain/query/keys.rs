@@ -22,7 +22,8 @@ pub struct ValidAccessKey {
     pub is_imported: bool,
 }
 
-/// An access key, if it is still valid. `floor` is as in [`session`](super::session).
+/// An access key, if it is still valid. `floor` is this node's estimate of cluster time, like `local_now` in
+/// [`session`](super::session).
 ///
 /// # Errors
 /// When the storage fails.
@@ -79,8 +80,8 @@ fn bound_location(
     entry: FileId,
 ) -> Result<Option<(String, FilePath)>, Fault> {
     let Some(entry) = tables::entry(store, entry)? else { return Ok(None) };
-    // The list has no pages, and must show every key so that it can be revoked. Only locations in other users' trees
-    // are omitted.
+    // The list has no pages, and must show every key so that it can be revoked. When the work limit is reached, keys
+    // are therefore still listed, but locations in other users' trees are omitted.
     if entry.owner != user && access.allowance.is_spent(store)? {
         return Ok(None);
     }

@@ -19,7 +19,8 @@ use crate::tables::{self, keys};
 use crate::terms::FileRef;
 use crate::{ClusterTime, Fault, FileId, ReadStore, RejectionKind, Table, UserId, WallTime, safe_mode};
 
-/// Items per command. Reads wait while a command applies; this is the size at which `Reap` does not disturb them.
+/// Items per command. Reads wait while a command is applied. Batches of `Reap`, which also removes files, do not
+/// disturb them at this size.
 const STEP_ITEMS: usize = 40;
 /// Names, versions and uploads that a step of the job examines. It exceeds the depth of any path, so every step
 /// advances.
@@ -30,7 +31,8 @@ const PREVIEW_READS: usize = 5000;
 const PAGE: usize = 64;
 /// Longer than the encoding of a cursor at the deepest path.
 const MAX_CURSOR_BYTES: usize = 16 * 1024;
-/// A new leader's cluster time continues from the last entry, so an idle cluster loses at most this much of every age.
+/// `NoteClock` is proposed when the log has had no entry for this long. A new leader resumes cluster time from the last
+/// entry, so the idle time since then would not count towards the ages of objects.
 const MAX_UNRECORDED_MS: u64 = 10 * 60 * 1000;
 
 /// The times against which a scan evaluates rules.
@@ -99,7 +101,7 @@ pub struct LifecycleWork {
     pub note_clock: bool,
 }
 
-/// Reads only rows that are held in memory.
+/// Lists the leader's pending lifecycle work. It reads only rows that are held in memory.
 ///
 /// # Errors
 /// When the storage fails.

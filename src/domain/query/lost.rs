@@ -83,7 +83,8 @@ pub struct LostExtent {
     /// The digest of its whole content, if that is known.
     pub content_sha256: Option<Sha256>,
     pub loss: LossKind,
-    /// A write-off would change it: it is not written off, or it still names a server that is down or draining.
+    /// Whether a write-off (an admin's declaration that the extent is lost) would change it: it is not written off yet,
+    /// or it still has a replica on a server that is down or draining.
     pub needs_write_off: bool,
     /// Why a write-off would be refused now.
     pub blocked: Option<String>,
@@ -103,7 +104,8 @@ pub struct LostFile {
     pub loss: LossKind,
 }
 
-/// The live extents without a usable copy, including those of unfinished uploads. `grace_ms` is that of a write-off.
+/// The live extents without a usable copy, including those of unfinished uploads. `grace_ms` is how long a server that
+/// went down unannounced is assumed to be restarting, which blocks a write-off.
 ///
 /// # Errors
 /// When the storage fails.

@@ -45,7 +45,8 @@ pub struct MaintenanceBacklog {
     pub garbage: u64,
     /// The garbage that is still on disk, except orphans in quarantine.
     pub to_delete: BTreeMap<ServerId, DeletionBacklog>,
-    /// When the last hold on garbage expires, unless it is released earlier.
+    /// When the last hold expires, unless it is released earlier. A running backup takes a hold to suspend the deletion
+    /// of garbage.
     pub held_until: Option<ClusterTime>,
     /// How long garbage normally stays before it is deleted.
     pub linger_ms: u64,
@@ -129,7 +130,8 @@ pub fn backlog(store: &dyn ReadStore) -> Result<MaintenanceBacklog, Fault> {
             backlog.note_pending_since(server.changed_at);
         }
     }
-    // Behind a full page there may be repairs of live files, so it is counted as it is.
+    // Repairs of deleted files are left out, unless the scan reached its limit. Repairs of live files may then follow,
+    // so all rows that were read are counted.
     let is_needed = |key: &Vec<u8>| repairs.len() == MAX_COUNTED_ROWS || !deleted.has_repair(key);
     for (position, (key, value)) in repairs.iter().filter(|(key, _)| is_needed(key)).enumerate() {
         let copies = key.first().copied().unwrap_or_default().min(MAX_COPIES);
@@ -144,8 +146,8 @@ pub fn backlog(store: &dyn ReadStore) -> Result<MaintenanceBacklog, Fault> {
     let policy = tables::policy(store)?;
     if let Some(sweep) = tables::sweep(store, SweepKind::Copies)?.filter(|sweep| !sweep.resting) {
         let lacking = extents.saturating_mul(policy.copies.into()).saturating_sub(copies).min(extents);
-        // The counters can hide a missing copy behind another file's surplus, or behind a first copy that is tallied as
-        // stale.
+        // The estimate can be 0 although a copy is missing: another file's surplus may offset it, and an extent whose
+        // primary is stale is not counted in `extents`. In those cases, report at least 1.
         let least = u64::from((sweep.mixed && extents > 0) || servers.iter().any(|server| server.stale > 0));
         backlog.to_raise = lacking.max(least).saturating_sub(backlog.by_copies.iter().sum());
         if backlog.to_raise > 0 {
@@ -189,7 +191,7 @@ pub fn at_risk(store: &dyn ReadStore, viewer: StatusViewer) -> Result<Vec<AtRisk
     at_risk_with(store, viewer, &[])
 }
 
-/// As [`at_risk`], and also considers the extents that a scan has `measured` as short.
+/// As [`at_risk`], and also considers `measured`, the extents that a scan has found to be under-replicated.
 ///
 /// # Errors
 /// When the storage fails.

@@ -132,7 +132,7 @@ pub struct LoginSession {
     pub user: UserId,
     pub username: String,
     pub admin: bool,
-    /// Whether shares from unfamiliar users need this user's acceptance.
+    /// Whether this user must accept shares from owners with whom the user has no group in common.
     pub asks_first: bool,
     /// The authoritative expiry time.
     pub expires_at: ClusterTime,

@@ -1,4 +1,5 @@
-//! Versions of files as S3 sees them: by version id, with delete markers, and also of deleted names.
+//! Versions of files as S3 sees them: by version id, and including delete markers and files whose current version is a
+//! delete marker.
 
 use std::fmt;
 

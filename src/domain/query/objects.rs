@@ -1,7 +1,7 @@
 //! S3 object listings, in the byte order of full keys.
 //!
-//! A listing of objects never reads `DeletedNames`, so deleted keys cost it nothing. A listing of versions is the same
-//! walk with those names merged in.
+//! The table `DeletedNames` holds the keys that are hidden by a delete marker. A listing of objects never reads it, so
+//! deleted keys cost it nothing. A listing of versions is the same walk with those names merged in.
 
 mod level;
 
@@ -291,7 +291,8 @@ impl ObjectLister<'_> {
                 }
                 ListedChild::Directory(name, entry) => {
                     let key = level.key_of(&name);
-                    // The name of an empty segment can match a prefix that its key does not.
+                    // An empty segment of a key, as in `a//b`, is stored under a placeholder name. That name can match
+                    // the prefix although the key does not.
                     if !key.starts_with(&self.query.prefix) {
                         continue;
                     }

@@ -1,4 +1,5 @@
-//! Queries for multipart uploads and for the extents of multipart files.
+//! Queries for multipart uploads and for the extents of multipart files. When an upload is completed, each listed part
+//! becomes a piece: a section of the resulting file.
 
 use std::ops::Range;
 

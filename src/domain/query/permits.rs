@@ -5,7 +5,8 @@ use super::QueryResult;
 use crate::rule_error::split_rejection;
 use crate::{AccessScope, Fault, Permit, ReadStore, WallTime, rules, tables};
 
-/// Authorises a request for the first time, and returns its permit with `is_delegated` decided.
+/// Authorises a request for the first time. Returns its permit, in which `is_delegated` says whether the request must
+/// run as the bucket's owner because the requester's own rights do not cover it.
 ///
 /// # Errors
 /// When the storage fails.

@@ -2,7 +2,7 @@
 
 use crate::{Fault, GroupId, ReadStore, UserId, tables};
 
-/// A user, or a group by `GroupId::grantee`.
+/// A user or a group. For a group, `id` is the value of `GroupId::grantee`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
     pub id: UserId,

@@ -103,8 +103,8 @@ pub struct OutgoingSharePage {
     pub next: Option<FileId>,
 }
 
-/// The entries that a user has shared, by id, from `from` on. Grants are not indexed by owner, so the pages together
-/// visit every shared entry of the cluster, some 3,000 each.
+/// The entries that a user has shared, sorted by id and starting at `from`. Grants are not indexed by owner, so a full
+/// listing examines every shared entry of the cluster, about 3,000 per page.
 ///
 /// # Errors
 /// When the storage fails.

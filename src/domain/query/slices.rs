@@ -1,4 +1,5 @@
-//! Patched contents and drafts, for readers and for compaction.
+//! Queries for patched contents and drafts, used by reads and by compaction. A patched content consists of slices,
+//! which are ranges of other contents. A draft is a private, uncommitted copy of a file's content.
 
 use std::ops::Range;
 
@@ -13,7 +14,7 @@ use crate::tables::{self, keys};
 use crate::terms::{FileRef, LockProof};
 use crate::{ContentId, Fault, FileId, ReadStore, Table, UserId, Version};
 
-/// The row of a content, which may be dead.
+/// The row of a content, even if it has lost all references and awaits removal.
 ///
 /// # Errors
 /// When the storage fails.

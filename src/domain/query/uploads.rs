@@ -144,8 +144,9 @@ pub struct ExtentStat {
     pub counted: Vec<ServerId>,
 }
 
-/// At most `limit` extents of a content, starting with the one that contains `offset`. Dead contents are included, so
-/// that a read in progress can finish. Empty if the content has been reaped.
+/// At most `limit` extents of a content, starting with the one that contains `offset`. This also works for a content
+/// that has lost all references, so that a read in progress can finish. The list is empty once the content has been
+/// removed.
 ///
 /// # Errors
 /// When the storage fails.

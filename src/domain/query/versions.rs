@@ -12,7 +12,8 @@ use crate::tables::{self, keys};
 use crate::terms::{FileRef, Policy};
 use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha256, UserId, Version, WallTime};
 
-/// 9999-01-01. Released clients take a version without a date for the current one.
+/// The expiry date (9999-01-01) that is reported for a version that is kept indefinitely. The date cannot be omitted,
+/// because existing clients treat a version without one as the current version.
 const INDEFINITELY: WallTime = WallTime(253_370_764_800_000);
 
 /// One version of a file.

@@ -94,7 +94,8 @@ impl<'a> SubtreeWalk<'a> {
             bucket = tables::child(store, owner.root, name)?;
         }
         let mut hidden = HiddenFolders::new(store, user);
-        // Deciding all folders of the cursor at once is much cheaper than one by one on the way down.
+        // Fill the cache of hidden folders for the cursor's whole path now. That is much cheaper than evaluating the
+        // bucket policy for each folder on the way down.
         if let Some(bucket) = bucket {
             let mut bytes = 0;
             let fits = |name: &&String| {

@@ -31,7 +31,8 @@ fn schema_of(table: Table, key: &[u8], value: &[u8]) -> Result<Schema, Fault> {
     if table == Table::Contents {
         return needs::<Content>(value);
     }
-    // Release 0.2.0 did not check the fields of these rows, and its log entries must keep their results.
+    // Release 0.2.0 did not check which schema the fields of these rows need, and replaying its log entries must give
+    // the same results. So only fields of schema 3 or later are taken into account.
     let from_third = |schema| if schema >= Schema::THIRD { schema } else { table.since() };
     match decode_row(table, key, value)? {
         BackupRow::Content(..) => needs::<Content>(value),

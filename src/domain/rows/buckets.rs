@@ -29,10 +29,11 @@ record! {
         pub has_cors: bool = 11,
         pub has_lifecycle: bool = 12,
         pub has_tags: bool = 13,
-        /// The users who have chosen that the published name leads to this bucket for them, in ascending order.
+        /// The users who have attached this bucket, so that its published name resolves to it in their requests. Sorted
+        /// by id.
         pub attached: Vec<UserId> = 14,
-        /// An object has been given a public ACL. Such objects are not counted, so this is never cleared. It outlasts
-        /// the published name, because the ACLs apply again under the next one.
+        /// An object has been given a public ACL. Such objects are not counted, so this is never cleared. It also stays
+        /// set when the bucket is unpublished, because the ACLs apply again if it is published later.
         pub has_public_objects: bool = 15,
     }
 }

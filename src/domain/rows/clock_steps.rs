@@ -1,4 +1,4 @@
-//! Ages that one wrong wall clock cannot inflate.
+//! Measures the ages of objects so that a jump of the wall clock cannot make them look older.
 //!
 //! A version records only the wall time at which it was written. To measure its age in cluster time as well, the
 //! cluster remembers where the wall clock has stepped relative to cluster time: when it was set, and when the cluster
@@ -9,7 +9,7 @@ use crate::{ClusterTime, WallTime};
 
 /// A smaller difference between the two clocks is not a step. Elections and NTP stay well below it.
 const TOLERANCE_MS: u64 = 60_000;
-/// Before the oldest step that is remembered, the wall clock is trusted.
+/// The number of steps that are kept. For times before the oldest one, the wall clock is trusted.
 const MAX_STEPS: usize = 64;
 
 record! {

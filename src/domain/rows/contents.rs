@@ -12,14 +12,15 @@ record! {
         /// The file for which the content was stored, for reporting only. That file may be gone or have another content
         /// by now.
         pub made_for: FileId = 1,
-        /// The number of versions, uploads, parts and pieces that reference the content.
+        /// The number of references to the content, from versions, uploads, drafts, and multipart or patched contents.
         pub refs: u64 = 2,
         pub state: ContentState = 3,
         pub layout: ContentLayout = choice,
         /// The multipart upload, and thus the content, of which this is a part. Nothing else ever references a part.
         pub part_of: Option<ContentId> = 7,
         pub counted: Option<PatchCharge> = 9 since Schema::SECOND,
-        /// When a patch or a compaction wrote it, if there was a backup before that. Otherwise 0.
+        /// When a patch or a compaction wrote the content, so that it is not retained for earlier backups. It is 0 for
+        /// other contents, and if no backup had been taken before.
         pub written_at: ClusterTime = 60 since Schema::THIRD,
         pub replaced: Option<ReplacedMarker> = 61 since Schema::THIRD,
     }
@@ -30,7 +31,8 @@ record! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct PatchCharge as "count of a content" {
         pub user: UserId = 1,
-        /// The slices that use only part of it, plus one if compaction wrote it.
+        /// The number of reasons to count the content: one for each slice of a patched file that uses only a part of
+        /// it, plus one if compaction wrote it.
         pub reasons: u64 = 2,
     }
 }
@@ -96,8 +98,8 @@ record! {
         /// The extent's priority in the repair queue: its number of valid copies when it was queued. `None` if it is
         /// not queued.
         pub owed: Option<u32> = 6,
-        /// An admin has written it off. It then has no replicas and is not queued for repair, until a copy is recorded
-        /// again.
+        /// An admin has written the extent off as lost. It then keeps only its damaged replicas on servers that are up,
+        /// and is not queued for repair until it has a valid copy again.
         pub lost: bool = 50 since Schema::THIRD,
     }
 }

@@ -65,10 +65,10 @@ record! {
     pub struct EventFile as "file of an event" {
         pub version: Version = 1,
         pub size: u64 = 2,
-        /// With `parts`, the S3 ETag. A version without an MD5 has the start of its SHA-256, or its content id, as one
-        /// part.
+        /// This and `parts` form the S3 ETag. For a version without an MD5, this is the start of its SHA-256, or else
+        /// its content id, and `parts` is 1.
         pub md5: Option<Md5> = 3,
-        /// See `Attributes::parts`.
+        /// See `VersionAttributes::parts`.
         pub parts: u32 = 4,
         pub version_id: VersionId = 5,
         pub marker: bool = 6,
@@ -104,7 +104,7 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EventMetadata as "metadata of an event" {
         pub content_type: String = 1,
-        /// See `Attributes::headers`.
+        /// See `VersionAttributes::headers`.
         pub headers: Vec<NamedText> = 2,
         /// The ETag that an imported version has kept. Empty if `EventFile` determines it.
         pub etag: String = 3,

@@ -1,4 +1,5 @@
-//! The leases of mounts, and the advisory locks that they hold.
+//! The leases of mounts, and the advisory locks that they hold. A mount renews its lease periodically, and loses its
+//! locks when the lease expires.
 
 use crate::record::declare::record;
 use crate::{AccessKey, ClusterTime, FileId, Schema};
@@ -6,7 +7,8 @@ use crate::{AccessKey, ClusterTime, FileId, Schema};
 record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Lease as "lease" {
-        /// Only requests with this key, or without a key if there is none, can use the lease.
+        /// The access key that opened the lease, and the only one that can use it. If it is `None`, only requests
+        /// without an access key can.
         pub key: Option<AccessKey> = 1,
         pub expires_at: ClusterTime = 2,
         /// The files on which it holds locks, sorted. They may have been deleted.

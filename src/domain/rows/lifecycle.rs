@@ -137,7 +137,7 @@ record! {
     pub struct LifecycleCursor as "lifecycle cursor" {
         /// The open directories, from the bucket down. Empty when the tree is finished.
         pub(crate) levels: Vec<ScanLevel> = 1,
-        /// The file at which the last level stands has been examined down to this version.
+        /// The position among a file's old versions, if the scan stopped within the file that the last level points to.
         pub(crate) within: Option<LifecycleScanPosition> = 2,
         /// The next key in `Uploads`.
         pub(crate) upload: Vec<u8> = 3,

@@ -11,7 +11,8 @@ record! {
     pub struct GarbageRow as "garbage row" {
         pub since: ClusterTime = 1,
         pub deleted_at: Option<ClusterTime> = 2,
-        /// The size of an orphan in quarantine; `None` for a copy that a command has released.
+        /// The size of the copy if it is an orphan in quarantine, which an inventory found unreferenced. `None` if a
+        /// command such as a delete made it garbage.
         pub orphan_bytes: Option<u64> = 3 since Schema::SECOND,
         pub replaced: Option<ReplacedMarker> = 60 since Schema::THIRD,
         /// The orphan may stem from an unnoticed rollback, so it stays until an admin has confirmed the index.
@@ -41,7 +42,7 @@ record! {
 }
 
 numbered! {
-    /// A background scan of all extents, for work that no counter can locate.
+    /// A background scan of all extents, for work that cannot be found through the file servers' copy counters.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum SweepKind as "sweep" {
         /// `copies` was changed: missing copies are added and surplus copies removed.

@@ -49,7 +49,8 @@ record! {
         pub changed_at: ClusterTime = 14,
         /// How often in a row it was declared down without ten minutes up in between.
         pub flaps: u32 = 15,
-        /// The incarnation in the latest registration; `None` if the server never sent one.
+        /// The id of the latest registration, which the server also stores on its disk; `None` if the server never sent
+        /// one.
         pub incarnation: Option<Incarnation> = 16,
         /// The server is draining, or was draining when it was declared down.
         pub leaving: bool = 17,

@@ -56,7 +56,8 @@ record! {
     pub struct PatchLineage as "lineage" {
         /// The version that created the file or last replaced it as a whole.
         pub origin: Version = 1,
-        /// The client's random name for its open file, or 0. The same writer's next patch drops this version.
+        /// A random id that the client chose for its open file, or 0. If the next patch has the same non-zero id, this
+        /// version is not kept as an old version.
         pub writer: u64 = 2,
     }
 }
@@ -76,7 +77,8 @@ record! {
     /// open file after it is unlinked.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Draft as "draft" {
-        /// Only requests with this key, or without a key if there is none, can use the draft.
+        /// The access key that opened the draft, and the only one that can use it. If it is `None`, only requests
+        /// without an access key can.
         pub key: Option<AccessKey> = 1,
         pub file_id: FileId = 2,
         /// The user whose quota limits it.
@@ -88,7 +90,8 @@ record! {
         /// A lower bound of the bytes that it shares with `base`, all of them before `shared_end`.
         pub shared: u64 = 7,
         pub shared_end: u64 = 8,
-        /// The cluster's counter of lost copies when it was opened.
+        /// The counter of events that may have invalidated copies, as it was when the draft was opened. The draft
+        /// cannot be committed if the counter has changed.
         pub losses: u64 = 9,
         pub expires_at: ClusterTime = 10,
     }

@@ -35,7 +35,8 @@ record! {
 }
 
 record! {
-    /// A content without references. Its key holds the time at which it may be reaped.
+    /// A content without references. Its key holds the time at which it may be reaped, that is, removed in the
+    /// background.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub(crate) struct DeadContent as "dead content" {
         /// When the last reference was removed.

@@ -21,8 +21,8 @@ record! {
         pub highest: Option<Version> = 5 since Schema::SECOND,
         /// The older version whose version id is `null`.
         pub null_version: Option<Version> = 6 since Schema::SECOND,
-        /// The version that the first patch after a restore or a rollback built on. Other writers may still build on
-        /// it.
+        /// The version that was current when the file was first patched after a restore or a rollback. It is known not
+        /// to have been lost, so other writers' patches that are based on it are still accepted.
         pub survivor: Option<Version> = 40 since Schema::THIRD,
     }
 }
@@ -75,8 +75,8 @@ record! {
         /// A delete marker, which has no content: `content_id` and `size` are 0.
         pub marker: bool = 8 since Schema::SECOND,
         pub lineage: Option<PatchLineage> = 9 since Schema::SECOND,
-        /// Bytes that the next newer version is known to share with it, and that are charged there. 0 in a current
-        /// version.
+        /// The number of bytes that this version is known to share with the next newer one. They count towards the
+        /// quota only for the newer version. It is 0 in a current version.
         pub shared: u64 = 10 since Schema::SECOND,
     }
 }

@@ -35,7 +35,8 @@ pub(crate) fn confine(store: &dyn ReadStore, own: AccessScope, permit: &Permit) 
     if !permit.is_delegated {
         return Ok(scope);
     }
-    // Shares outlast a disabled account, but nobody can act as that account.
+    // A delegated request runs as the owner, so it is refused if the owner's account is disabled. The account's shares
+    // keep working.
     if tables::user(store, permit.owner)?.is_none_or(|owner| owner.disabled) {
         return Err(denied());
     }
@@ -102,7 +103,8 @@ pub(crate) fn needs_delegation(
     for &action in &permit.actions {
         let decide = |action| iam::evaluate_cached(&IamRequest { action, ..request }, &target, &searches);
         let mut decision = decide(action);
-        // A share does not tell versions from objects, so naming a version must not evade a `Deny` of the plain action.
+        // A share allows reads with and without a version id alike. A request that relies on a share must therefore not
+        // evade a `Deny` of `GetObject`, for example, by naming a version.
         if decision == IamDecision::Unstated && without_version(action).map(decide) == Some(IamDecision::Denied) {
             decision = IamDecision::Denied;
         }
@@ -151,7 +153,8 @@ fn may_list(request: &IamRequest<'_>, target: &IamTarget<'_>) -> bool {
     iam::evaluate(&listing, target) == IamDecision::Allowed
 }
 
-/// The least share that allows an action, as in the other APIs. No share gives the owner's access.
+/// The access level that a share must give to allow an action, as in the other APIs. `Owner` means that no share is
+/// enough.
 const fn needed_share(action: Action, is_current: bool) -> AccessLevel {
     match action {
         Action::GetObjectVersion | Action::GetObjectVersionAttributes | Action::GetObjectVersionTagging
@@ -194,7 +197,8 @@ const fn without_version(action: Action) -> Option<Action> {
     }
 }
 
-/// S3 clients read these two settings before they use a bucket, but only the owner can read settings directly.
+/// Whether the action reads one of the two settings that S3 clients request before they use a bucket. Only the owner
+/// can read settings directly, so such a request is delegated even if a share allows it.
 const fn reads_settings(action: Action) -> bool {
     matches!(action, Action::GetBucketVersioning | Action::GetBucketObjectLockConfiguration)
 }

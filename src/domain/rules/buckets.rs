@@ -17,7 +17,8 @@ use crate::{Fault, FileId, ReadStore, RejectionKind, ScopedStore, UserId, iam};
 const MAX_BUCKETS_OF_USER: usize = 200;
 /// The most names that are published or reserved. Reserved names outlive their buckets.
 pub(crate) const MAX_BUCKET_NAMES: u64 = 100_000;
-/// The most users who attach one bucket. Larger audiences use a group.
+/// The maximum number of users who can attach one bucket, which makes its published name resolve to it in their
+/// requests. Larger audiences use a group.
 pub(crate) const MAX_ATTACHED: usize = 100;
 /// Amazon's limits; those of tags are in characters.
 const MAX_TAGS: usize = 50;
@@ -103,7 +104,8 @@ fn is_trusted(store: &dyn ReadStore, user: UserId, bucket: &Entry) -> Result<boo
 pub(crate) fn own_bucket(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<ResolvedEntry, RuleError> {
     let resolved = resolve(store, user, bucket)?;
     require(resolved.is_own, RejectionKind::Forbidden, "only the owner can access a bucket's settings: ask the owner")?;
-    // S3 decides for each setting, except at the first schema, which has neither permits nor settings.
+    // Links must not read settings. A request that the S3 API has authorised is exempt, because it was checked for the
+    // specific setting. Schema 1 has no such authorisation and no settings, so nothing is checked there.
     if tables::schema(store)? >= Some(crate::Schema::SECOND) {
         super::links::check_not_link(store, store.scope().filter(|scope| scope.authorized_in.is_none()))?;
     }

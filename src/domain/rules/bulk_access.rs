@@ -1,4 +1,4 @@
-//! Decides access to many entries by the rules of `resolve`, and charges the work to an [`WorkAllowance`].
+//! Decides access to many entries by the rules of `resolve`, and charges the work to a [`WorkAllowance`].
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry::{Occupied, Vacant};
@@ -25,9 +25,10 @@ pub(crate) struct BulkAccess {
     pub(crate) allowance: WorkAllowance,
     /// The location of one entry in each folder; `None` if the folder is deleted.
     folders: BTreeMap<FileId, Option<EntryLocation>>,
-    /// By user, owner and folder.
+    /// The access that each folder grants, keyed by user, owner and folder.
     shares: BTreeMap<(UserId, UserId, FileId), Option<AccessLevel>>,
-    /// By user, owner, top-level entry, and whether it is for directories.
+    /// The loaded bucket policies, keyed by user, owner, top-level entry, and whether the policy was prepared for
+    /// directories or for files.
     policies: BTreeMap<(UserId, UserId, FileId, bool), Option<LoadedPolicy>>,
 }
 

@@ -36,8 +36,8 @@ pub(crate) struct PolicyDenials {
     now: WallTime,
 }
 
-/// Whether the owner's request is exempt in all of the owner's buckets. S3 has authorised each bucket of its request by
-/// itself.
+/// Whether the request is exempt from `Deny` statements in its user's own buckets. That holds for a login, for a
+/// `manage` key, and for an S3 request, because the S3 API has already checked the policy of each bucket that it uses.
 pub(super) fn exempts_owner(store: &dyn ReadStore) -> bool {
     store.scope().is_none_or(|scope| scope.manage || scope.authorized_in.is_some())
 }
@@ -88,12 +88,14 @@ impl PolicyDenials {
         self
     }
 
-    /// For a write that replaces nothing. A policy forbids overwrites by requiring `If-None-Match`.
+    /// Evaluates the request as a write that replaces nothing. Policies forbid overwrites by requiring `If-None-Match`,
+    /// so that condition key is added.
     pub(super) fn creating(self) -> Self {
         if self.has_third_schema { self.with("s3:if-none-match", "*") } else { self }
     }
 
-    /// For all versions of a file, or all entries of a directory: a condition that differs between them counts as met.
+    /// Makes the evaluation cover all versions of a file, or all entries of a directory. A condition whose result can
+    /// differ between them counts as met, so its `Deny` applies.
     pub(super) fn for_any_entry(mut self) -> Self {
         for statement in self.policy.statements_mut() {
             statement.conditions.retain(|each| !ENTRY_KEYS.iter().any(|key| each.key.starts_with(key)));

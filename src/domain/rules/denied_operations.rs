@@ -63,8 +63,8 @@ impl PolicyPath {
     }
 }
 
-/// `None` also if the user cannot see the path. The operation then fails as not found, which does not reveal the
-/// bucket.
+/// The `Deny` statements that bind the user at a path. Also returns `None` if the user cannot see the path, so that the
+/// operation fails as not found and does not reveal the bucket.
 fn denials_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Option<PolicyDenials>, Fault> {
     let Some(found) = PolicyPath::find(store, user, &FileRef::Path(at.clone()))? else { return Ok(None) };
     let Some(denials) = found.denials(store, user)? else { return Ok(None) };
@@ -77,7 +77,7 @@ fn tags_of(version: &FileVersion) -> &[NamedText] {
     version.attributes.as_deref().map_or(&[], |attributes| &attributes.tags)
 }
 
-/// Refuses actions on an entry, or on the bucket that it is.
+/// Refuses the request if the policy denies one of `actions` on the entry, which may be the bucket itself.
 pub(crate) fn check_actions(
     store: &dyn ReadStore,
     user: UserId,
@@ -112,7 +112,7 @@ pub(crate) fn check_version_listing(
     refuse_if(denials.denies_prefix(action, &key_of(file.path.components(), false)), action)
 }
 
-/// Refuses to read an old version, by its own tags and id.
+/// Refuses to read an old version if the policy denies it. Conditions are evaluated with that version's tags and id.
 pub(crate) fn check_old_version(
     store: &dyn ReadStore,
     user: UserId,
@@ -126,7 +126,7 @@ pub(crate) fn check_old_version(
     check(Action::GetObject)
 }
 
-/// Refuses to read a draft, which has the content of its file.
+/// Refuses to read a draft (a private copy of a file's content) if the policy denies reading the file.
 pub(crate) fn check_draft_read(store: &dyn ReadStore, user: UserId, file: FileId) -> Result<(), RuleError> {
     match split_rejection(resolve(store, user, &FileRef::Id(file)))? {
         Err(rejection) if rejection.kind == RejectionKind::Forbidden => Err(RuleError::Rejected(rejection)),
@@ -241,8 +241,8 @@ pub(crate) fn check_move(
     check_copy(store, user, source, &file.current, to)
 }
 
-/// At every schema, only the owner moves a directory into, out of or within a bucket that has a policy: one row would
-/// change the keys of any number of objects.
+/// Only the owner may move a directory into, out of or within a bucket that has a policy, because the move changes the
+/// keys of any number of objects at once. This check applies at every schema.
 fn check_foreign_directory_move(
     store: &dyn ReadStore,
     user: UserId,

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use crate::{Fault, FileId, GroupId, Permission, ReadStore, UserId, tables};
 
-/// About a tenth of the cost of reading every grant of 100 full groups.
+/// The number of rows looked up after which all grants are read at once. It is about a tenth of the cost of reading
+/// every grant of 100 full groups.
 const MAX_LOOKUPS: usize = 1_000;
 const PAGE: usize = 256;
 

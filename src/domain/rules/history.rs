@@ -1,4 +1,5 @@
-//! Versioned buckets: which one governs an entry, and how to reach deleted names and single versions.
+//! Finds the versioned bucket that governs an entry, and looks up single versions and entries that are hidden by a
+//! delete marker.
 
 use super::buckets::check_manage;
 use super::resolve::{ResolvedEntry, access_through, decide_access, not_found, tree_of};

@@ -1,4 +1,5 @@
-//! The limits of lifecycle rules, and what they make due. The scan and the command that deletes share these decisions.
+//! Validates lifecycle rules, and decides which items they make due for removal. The scan and the command that deletes
+//! share these decisions.
 
 use std::collections::BTreeSet;
 
@@ -144,7 +145,8 @@ impl LifecycleEvaluator {
         Ok(None)
     }
 
-    /// Each stamp is judged separately, because after a step of the wall clock the highest need not be the latest.
+    /// Whether `days` have passed since the write and since every move. Each timestamp is checked separately, because
+    /// after a jump of the wall clock the highest one need not be the most recent.
     fn is_older(&self, written_at: WallTime, moves: &[WallTime], days: u32) -> bool {
         [written_at].iter().chain(moves).all(|&stamp| {
             let end = self.day.after(stamp, days);
@@ -225,7 +227,8 @@ impl LifecycleEvaluator {
         Ok(rule)
     }
 
-    /// Also returns the key of the upload, which `user` has begun. One that is being completed is not due.
+    /// Returns the S3 key of an upload that `user` has begun, and the rule that aborts it, if it is due. An upload that
+    /// is being completed is never due.
     pub(crate) fn upload(
         &self,
         store: &dyn ReadStore,

@@ -178,7 +178,8 @@ pub(super) fn check_retention_limits(versions: u32, versions_ms: u64, trash_ms: 
     require(bounded, invalid, "versions_ms or trash_ms is out of range: use 0 (no retention) to 10 years")
 }
 
-/// Checks a new content for the errors that renewing a receipt cannot fix.
+/// Validates a new content without reading the state. Unlike a stale receipt (a file server's proof that it stored a
+/// copy), these errors cannot be fixed by a retry.
 pub(crate) fn check_content(new: &NewContent) -> Result<(), RuleError> {
     check_content_type(&new.content_type)?;
     super::check_attributes(new.attributes.as_deref())?;

@@ -16,7 +16,7 @@ fn is_link(store: &dyn ReadStore, scope: &AccessScope) -> Result<bool, Fault> {
     Ok(tables::access_key(store, scope.key)?.is_none_or(|row| row.bound_to.is_some() && row.imported_id.is_none()))
 }
 
-/// Refuses a link, for settings and unfinished uploads.
+/// Refuses a request that comes from a link. It guards reads of bucket settings and of unfinished uploads.
 pub(crate) fn check_not_link(store: &dyn ReadStore, scope: Option<&AccessScope>) -> Result<(), RuleError> {
     let detail = "a share link or a bound read-only key cannot see bucket settings or unfinished uploads: use a login or \
          another key";
@@ -33,8 +33,8 @@ pub(super) fn is_closed_to_links(action: Action, bucket: Option<&Bucket>) -> boo
     }
 }
 
-/// Whether a request may read old versions in an entry that its key or a `Deny` keeps it from writing: it does not come
-/// from a link, and its user owns the entry or has a write share.
+/// Whether a request may read an entry's old versions although its access key or a `Deny` keeps it from writing. It may
+/// if it does not come from a link, and its user owns the entry or has a write share.
 pub(crate) fn key_reads_history(store: &dyn ReadStore, user: UserId, entry: FileId) -> Result<bool, Fault> {
     if store.scope().map_or(Ok(false), |scope| is_link(store, scope))? {
         return Ok(false);

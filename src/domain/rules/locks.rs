@@ -19,7 +19,8 @@ use crate::{Depth, Fault, Fence, FileId, ReadStore, RejectionKind, Schema, Scope
 
 /// Maximum locks in one tree that a directory change examines. Breaking each may delete four rows.
 const MAX_LOCKS_IN_TREE: usize = 256;
-/// Locks of one tree, void or not, that a command reads: as many as four users can hold.
+/// Maximum locks of one tree that a command reads: as many as four users can hold. This includes void locks, whose
+/// holders have lost write permission.
 const MAX_EXAMINED_LOCKS: usize = 4000;
 const MAX_NOTE_BYTES: usize = 1024;
 /// Maximum lock tokens per request.
@@ -40,8 +41,9 @@ pub(crate) fn active_locks(store: &dyn ReadStore, entry: &Entry) -> Result<Vec<L
     active_locks_with(store, &mut BulkAccess::default(), entry)
 }
 
-/// As `active_locks`, for one of many entries. Once the allowance is spent, every lock counts as in force: it may then
-/// block a change until it expires, but no valid lock is ever ignored.
+/// As `active_locks`, but shares the cache and the work limit in `holders` among many entries. Once that limit is
+/// reached, every lock counts as in force. A void lock may then block a change until it expires, but no valid lock is
+/// ever ignored.
 pub(crate) fn active_locks_with(
     store: &dyn ReadStore,
     holders: &mut BulkAccess,
@@ -323,7 +325,8 @@ pub(crate) fn has_strict_locks(store: &dyn ReadStore) -> Result<bool, Fault> {
     Ok(tables::schema(store)? >= Some(Schema::SECOND))
 }
 
-/// Those tokens whose locks the user still holds, on any entry. One token is always checked.
+/// Returns the tokens whose locks the user still holds, on any entry. The request is refused if the work limit is
+/// reached, but the first token is always checked.
 pub(crate) fn held_tokens(
     store: &dyn ReadStore,
     user: UserId,

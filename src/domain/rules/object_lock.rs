@@ -64,9 +64,9 @@ pub(crate) fn check_destroy_folder(
     require(!is_retained && attributes.legal_hold != Some(true), RejectionKind::Forbidden, detail)
 }
 
-/// Completes the object lock of the metadata that replaces that of `entry`. Clients repeat the PUT of a folder freely,
-/// so a locked one accepts the same description again, and keeps or extends its lock. The bucket's default does not
-/// apply.
+/// Sets the object lock in `next`, the metadata that replaces that of the folder object `entry`. Clients often repeat
+/// the PUT of a folder, so a locked folder accepts one with the same content type and headers, and keeps or extends its
+/// lock. The bucket's default lock does not apply.
 pub(crate) fn lock_folder(entry: &Entry, next: &mut FolderMetadata, clocks: ClockReadings) -> Result<(), RuleError> {
     let mut attributes = *next.attributes.clone().unwrap_or_default();
     let mut retained = None;
@@ -144,8 +144,8 @@ pub(crate) fn initial_retain_until(
     Some(clocks.until(default.mode, date.min(MAX_TIME)))
 }
 
-/// The value to store when `requested` replaces `present`. Any change but an extension in the same mode must be able to
-/// release the present lock.
+/// The value to store when `requested` replaces `present`. An extension in the same mode is always allowed. Any other
+/// change requires that the present lock has expired, or is in governance mode and bypassed.
 pub(crate) fn changed_retain_until(
     present: Option<RetainUntil>,
     requested: Option<RetainUntil>,

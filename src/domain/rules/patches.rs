@@ -1,4 +1,5 @@
-//! The limits of patches, and who may use a draft or a lease.
+//! The limits of patches, and who may use a draft (a private copy of a file's content) or a lease (under which a mount
+//! holds its advisory locks).
 
 use sha2::Digest as _;
 
@@ -30,8 +31,8 @@ pub(crate) fn check_edit(edit: &ContentEdit, size: u64) -> Result<u64, RuleError
     Ok(new)
 }
 
-/// Given `shared` bytes before the offset `end`, returns a lower bound of those that an edit leaves unchanged, and
-/// their new end.
+/// A content shares `shared` bytes with its base version, all before the offset `end`. Returns both values after an
+/// edit; the new number of shared bytes is a lower bound.
 pub(crate) fn still_shared(edit: &ContentEdit, shared: u64, end: u64) -> (u64, u64) {
     let new_end = end.min(edit.truncate.unwrap_or(end));
     let ranges = edit.holes.iter().chain(&edit.writes);
@@ -82,8 +83,8 @@ pub(crate) fn own_draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<
     draft.ok_or_else(|| reject(RejectionKind::NotFound, "the draft does not exist or has expired: open a new one"))
 }
 
-/// The caller's lease. It is valid until the command that ends it has released its locks, so its holder and the next
-/// one never overlap.
+/// The caller's lease. It stays valid until a command ends it, whatever the time, and its locks are not released before
+/// that. So it is never valid while another lease holds one of its locks.
 pub(crate) fn own_lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Lease, RuleError> {
     caller(store, user)?;
     let lease = tables::lease(store, user, id)?.filter(|lease| !lease.has_ended && lease.key == acting_key(store));
@@ -130,7 +131,8 @@ pub(crate) fn child_path(
     Ok((parent, PathRef { owner: Some(owner.username), path }))
 }
 
-/// The owner of the root above an entry. During a handover the entry itself still has its old owner.
+/// The owner of the root above an entry. It can differ from the entry's owner while a removed account's files are being
+/// transferred to another user.
 pub(crate) fn tree_owner(store: &dyn ReadStore, resolved: &ResolvedEntry) -> Result<UserId, RuleError> {
     resolved.ancestors.last().map_or(Ok(resolved.entry.owner), |root| Ok(tables::require_entry(store, *root)?.owner))
 }

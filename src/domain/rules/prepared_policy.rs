@@ -8,14 +8,15 @@ use crate::iam::SearchCache;
 use crate::rows::{BucketPolicy, DocumentKind, PolicyEffect, PolicyStatement};
 use crate::{Fault, FileId, ReadStore, Table, UserId, tables};
 
-/// The `Deny` statements of a policy, and their searches for one user.
+/// The `Deny` statements of a policy, with a cache of their wildcard matches for one user.
 #[derive(Clone)]
 pub(super) struct PreparedPolicy {
     pub(super) document: Rc<BucketPolicy>,
     pub(super) searches: Rc<SearchCache>,
 }
 
-/// The key has the stored row, so a command that changes the policy never sees the old one.
+/// The cache key includes the encoded policy, so a command that changes the policy never gets the old one from the
+/// cache.
 type Cache = RefCell<BTreeMap<(UserId, Option<Vec<u8>>), Option<PreparedPolicy>>>;
 
 impl PreparedPolicy {
@@ -43,7 +44,8 @@ impl PreparedPolicy {
         Ok(Some(Self { document: Rc::new(policy), searches: Rc::default() }))
     }
 
-    /// The statements of a private copy. Searches identify patterns by address, so the copy starts without any.
+    /// Returns the statements for modification, after copying them if they are shared. The cache of wildcard matches is
+    /// reset, because it identifies patterns by their memory address.
     pub(super) fn statements_mut(&mut self) -> &mut Vec<PolicyStatement> {
         self.searches = Rc::default();
         &mut Rc::make_mut(&mut self.document).statements

@@ -97,7 +97,7 @@ pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Resu
         Some(name) if *name == caller.username => Ok(caller),
         Some(name) => {
             let id = tables::user_id(store, name)?.ok_or_else(not_found)?;
-            // The account's files are now in its heir's tree.
+            // The account is being removed, and its files are now in the tree of its heir, the user who receives them.
             if tables::removal(store, id)?.is_some() {
                 return Err(not_found());
             }
@@ -275,7 +275,8 @@ pub(super) fn apply_shares(
     })
 }
 
-/// The policy for [`restrict`]. It is the same for all files of a bucket, and for all its directories.
+/// The `Deny` statements to pass to [`restrict`]. All files of a bucket get the same result, and so do all its
+/// directories, so it can be cached.
 pub(super) fn entry_denials(
     store: &dyn ReadStore,
     user: UserId,

@@ -15,7 +15,8 @@ use crate::tables::{self, IdCounter};
 use crate::terms::{PathRef, UploadPurpose};
 use crate::{AccessScope, Command, FilePath, ReadStore, RejectionKind};
 
-/// Numbers that are tried for a name in use: this many from 2 on, then as many from the next file id on.
+/// If a name is taken, a number is added to it. This many numbers are tried starting at 2, and then as many starting at
+/// the next file id.
 const NAME_ATTEMPTS: u64 = 32;
 /// A longer ending is treated as a part of the name and not as its extension.
 const MAX_EXTENSION_BYTES: usize = 16;
@@ -49,7 +50,8 @@ pub(super) fn free_path(store: &dyn ReadStore, scope: &AccessScope, at: &PathRef
     let (_, wanted) = at.path.split_last().ok_or_else(|| reject(RejectionKind::InvalidPath, "the file has no name"))?;
     let folder = resolve_id(store, scope.user, scope.bound_to.ok_or_else(not_found)?)?;
     let denials = folder.denials(store, scope.user)?.filter(|it| it.has_third_schema).map(PolicyDenials::creating);
-    // The policy decides by the key of the file, not by that of its directory.
+    // If a policy applies, ignore its effect on the directory and use the access from ownership and shares. The policy
+    // is checked against the new file's key below.
     let access = match denials {
         Some(_) => access_through(store, scope.user, folder.entry.owner, &Vec::from_iter(folder.directories()))?,
         None => Some(folder.access),

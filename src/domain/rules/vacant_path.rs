@@ -108,7 +108,8 @@ pub(crate) fn check_destination(
     match (&found, replace) {
         (PathLookup::Vacant(vacant), _) => {
             let tokens = LockTokens { required: replace.and_then(|it| it.lock.as_ref()), presented };
-            // The token may be that of a locked directory above.
+            // A lock token is acceptable although the file does not exist, because it may belong to a lock on an
+            // ancestor directory.
             let may_create = tokens.required.is_some() && has_strict_locks(store)?;
             replace.map_or(Ok(()), if may_create { check_no_version } else { check_absent })?;
             check_parent_locks(store, user, vacant, tokens)?;

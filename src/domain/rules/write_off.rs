@@ -1,4 +1,4 @@
-//! When an unreadable extent may be written off.
+//! Decides when an admin may write off an unreadable extent, which marks it as lost.
 
 use crate::rows::{Extent, ServerState};
 use crate::rule_error::{RuleError, reject};

@@ -10,7 +10,8 @@ use crate::rows::{
 use crate::tables::{self, keys};
 use crate::{Fault, FileId, GroupId, Table, UserId};
 
-/// Gives every root directory a user, who has neither a password nor the admin role.
+/// Recreates the owner of every root directory whose user row is lost. Such an account is disabled, and has neither a
+/// password nor the admin role.
 pub(super) fn recreate_users(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     let mut names = BTreeMap::new();
     salvage.each(Table::Usernames, |salvage, key, value| {
@@ -31,7 +32,8 @@ pub(super) fn recreate_users(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
             admin: false,
             root,
             created_at: salvage.wall,
-            // It may have been disabled, and its access keys still exist.
+            // The lost account may have been disabled. Its access keys still exist, and would work again if it were
+            // enabled.
             disabled: true,
             code: None,
             identity: None,
@@ -56,7 +58,7 @@ pub(super) fn recreate_users(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Reports the shares, access keys and groups that only their indexes remember.
+/// Reports the shares, access keys and groups whose rows are lost but which are still listed in a secondary index.
 pub(super) fn report_lost_access(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     salvage.each(Table::GrantsByFile, |salvage, key, _| {
         let (file, user) = keys::read_pair(key, Table::GrantsByFile)?;
@@ -80,8 +82,8 @@ pub(super) fn report_lost_access(salvage: &mut Salvage<'_>) -> Result<(), Fault>
     })
 }
 
-/// An outdated row can hold an identity that has moved to another account. Either may be the outdated one, so both lose
-/// it.
+/// Unlinks a single sign-on identity from all accounts if more than one has it. This happens when an outdated row holds
+/// an identity that has since moved, and there is no way to tell which row is outdated.
 fn unlink_shared_identities(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     let mut holders: BTreeMap<_, Vec<User>> = BTreeMap::new();
     salvage.each(Table::Users, |_, _, value| {

@@ -1,4 +1,5 @@
-//! Removes incomplete contents, counts references, and rebuilds placements and the file servers' counters.
+//! The salvage steps for contents, the reference-counted byte sequences that file versions point to. They remove
+//! incomplete contents, count references, and rebuild placements and the file servers' counters.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use crate::{ContentId, ExtentAt, Fault, ReadStore, ServerId, ServerUuid, Table, 
 /// How long the record of an erased copy is kept if its expiry is rebuilt: longer than any write can be in flight.
 const ERASED_COPY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Leaves only contents that have all their rows, each without references.
+/// Removes the contents that lack some of their rows, and resets the reference counts of the others to zero.
 pub(super) fn remove_incomplete(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     let keep = |salvage: &mut Salvage<'_>, key: &[u8], value: &[u8]| {
         let (id, mut content) = (keys::read_content(key)?, Content::from_bytes(value)?);
@@ -25,7 +26,7 @@ pub(super) fn remove_incomplete(salvage: &mut Salvage<'_>) -> Result<(), Fault> 
         tables::put_content(salvage.store, id, &content)?;
         is_complete(salvage.store, id, &content)
     };
-    // Each pass removes one more level of the contents that are made of others.
+    // Removing a content makes the contents that are built from it incomplete, so repeat until a pass removes nothing.
     while salvage.retain(Table::Contents, keep)? > 0 {}
     salvage.retain(Table::Extents, |salvage, key, _| {
         let content = tables::content(salvage.store, keys::read_extent(key, Table::Extents)?.content_id)?;
@@ -59,7 +60,8 @@ fn live(store: &dyn ReadStore, id: ContentId) -> Result<Option<Content>, Fault> 
     Ok(tables::content(store, id)?.filter(|content| content.state == ContentState::Sealed))
 }
 
-/// Changes the reference count of a live content that `fits`. Returns whether there is one.
+/// Adds `change` to a content's reference count, if the content is sealed and `fits` accepts it. Returns whether it
+/// did.
 pub(super) fn count_reference(
     salvage: &mut Salvage<'_>,
     (id, change): (ContentId, i64),

@@ -94,7 +94,8 @@ fn advance_clock(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
         Ok(())
     })?;
     tables::put_cluster_time(salvage.store, salvage.now)?;
-    // The clock may still be behind, so that expired uses of a join token count again. One of them keeps it used.
+    // The clock may still be behind, so several expired records of one join token's use may be unexpired again. Keep
+    // only one unexpired record per token, which is enough to prevent its reuse.
     let mut tokens = BTreeSet::new();
     salvage.each(Table::MemberKeys, |salvage, key, value| {
         let mut row = MemberKey::from_bytes(value)?;
@@ -129,7 +130,8 @@ fn clear_derived(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     {
         salvage.store.delete(Table::Meta, mark)?;
     }
-    // Every other expiry is written again with its row.
+    // Keep only the `Retry` expiries, which hold their own idempotency records. Every other expiry is rebuilt from the
+    // row that it belongs to.
     salvage.retain(Table::Expiries, |_, key, _| Ok(matches!(keys::read_expiry(key)?.1, ExpiryTarget::Retry(..))))?;
     salvage.each(Table::Operations, |salvage, key, value| {
         let (user, id) = keys::read_name(key)?;

@@ -1,4 +1,5 @@
-//! The state of a salvage, and the row operations that its steps share.
+//! The state and row operations shared by the steps of a salvage, which makes the index consistent again after rows
+//! were lost.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use crate::{ClusterTime, Fault, FileId, Store, Table, UserId, WallTime};
 
 /// Rows that are read at once.
 const PAGE: usize = 1024;
-/// About 10 MB of text.
+/// Maximum number of losses that the report lists, which amounts to about 10 MB of text.
 const MAX_LOSSES: usize = 100_000;
 /// Bytes of a name that are kept in `lost+found`, which leaves room for an id.
 const KEPT_NAME_BYTES: usize = 200;

@@ -37,7 +37,7 @@ pub(super) fn reconcile(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
 }
 
 fn buckets(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
-    // Names are removed and published again, which also counts them.
+    // Delete all cluster-wide bucket names and publish them again below, which also rebuilds their stored count.
     let mut names = Vec::new();
     salvage.retain(Table::BucketNames, |_, key, value| {
         names.push((String::from_utf8_lossy(key).into_owned(), PublishedName::from_bytes(value)?));
@@ -108,7 +108,7 @@ fn protect_history(salvage: &mut Salvage<'_>, entry: &Entry, version: Option<&Fi
     Ok(())
 }
 
-/// Keeps the newest events of each feed that have no gap.
+/// Keeps the newest consecutive events of each change feed, and drops all events that are older than a missing one.
 fn feeds(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     tables::add_to_feeds(salvage.store, i64::MIN)?;
     salvage.each(Table::Feeds, |salvage, key, value| {

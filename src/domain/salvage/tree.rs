@@ -11,7 +11,8 @@ const fn is_entry(id: FileId) -> bool {
     !matches!(id, NO_PARENT | REAP_PARENT | TRASH_PARENT)
 }
 
-/// Gives every user a root and every entry a parent, and reports the other entries that only their names remember.
+/// Recreates lost root and parent directories. Other lost entries, which appear only in the tables of names, are
+/// reported.
 pub(super) fn recreate_directories(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     for table in [Table::Names, Table::Bare, Table::DeletedNames] {
         salvage.each(table, |salvage, key, value| {
@@ -30,7 +31,8 @@ pub(super) fn recreate_directories(salvage: &mut Salvage<'_>) -> Result<(), Faul
         {
             return Ok(());
         }
-        // The root has gone to an heir if the record of the account's removal is lost.
+        // If the root exists but has a parent, the account was being removed and its tree was given to another user.
+        // The record of that removal is lost, so the account needs a new root.
         let id = if root.is_some() { salvage.new_id()? } else { user.root };
         let root = salvage.directory(id, (NO_PARENT, String::new()), user.user_id);
         tables::put_entry(salvage.store, &root)?;
@@ -57,7 +59,7 @@ fn recreate(salvage: &mut Salvage<'_>, mut id: FileId, owner: UserId) -> Result<
     Ok(())
 }
 
-/// Links every entry. The tables of names must be empty.
+/// Links every entry, which means adding its name to its parent directory. The tables of names must be empty.
 pub(super) fn link_all(salvage: &mut Salvage<'_>) -> Result<(), Fault> {
     salvage.each(Table::Entries, |salvage, _, value| link(salvage, Entry::from_bytes(value)?))?;
     salvage.each(Table::Entries, |salvage, _, value| {
@@ -88,7 +90,7 @@ fn holder(store: &dyn ReadStore, entry: &Entry) -> Result<Option<FileId>, Fault>
     Ok(deleted.or(live.map(|live| live.file_id)))
 }
 
-/// Links an entry after its ancestors, because linking a file updates their names.
+/// Links an entry after its ancestors, because linking a file can move their names from the table `Bare` to `Names`.
 fn link(salvage: &mut Salvage<'_>, entry: Entry) -> Result<(), Fault> {
     let mut pending = vec![entry];
     while let Some(mut entry) = pending.pop() {

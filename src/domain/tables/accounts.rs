@@ -1,4 +1,5 @@
-//! `Invites`, `AccessKeys`, `Removals` and `Audit`.
+//! Reads and writes invitations (`Invites`), access keys (`AccessKeys`), account removals in progress (`Removals`) and
+//! the audit log (`Audit`).
 
 use super::keys::{self, ExpiryTarget};
 use super::{delete_expiry, put_expiry, read, scan_prefix, write};

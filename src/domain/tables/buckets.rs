@@ -1,4 +1,5 @@
-//! `Buckets`, `BucketDocuments`, `BucketNames`, and the rows of `Meta` that concern all buckets.
+//! Reads and writes bucket settings: small ones in `Buckets`, documents such as policies in `BucketDocuments`, and
+//! cluster-wide ones in `Meta`. `BucketNames` holds the *published* names, by which other users reach a bucket.
 
 use super::{keys, read, write};
 use crate::attributes::Tags;
@@ -20,7 +21,8 @@ pub(crate) fn bucket(store: &dyn ReadStore, id: FileId) -> Result<Option<Bucket>
     read(store, Table::Buckets, &keys::entry(id))
 }
 
-/// All buckets that have a row, by id. This includes buckets that are in the trash or wait to be reaped.
+/// All buckets that have a row, by id. This includes buckets in the trash, and deleted ones whose rows have not been
+/// removed yet.
 pub(crate) fn buckets(store: &dyn ReadStore) -> Result<Vec<(FileId, Bucket)>, Fault> {
     let rows = store.scan(Table::Buckets, &[], None, MAX_BUCKETS + 1)?;
     rows.iter()
@@ -53,7 +55,7 @@ pub(crate) fn delete_bucket(store: &mut dyn Store, id: FileId) -> Result<u32, Fa
     Ok(8)
 }
 
-/// `BucketDocuments`: bucket (8), kind (1).
+/// The key in `BucketDocuments`: the bucket's id (8 bytes), then the kind of document (1 byte).
 pub(crate) fn bucket_document_key(id: FileId, kind: DocumentKind) -> Vec<u8> {
     [&keys::entry(id)[..], &[kind as u8]].concat()
 }
@@ -73,7 +75,7 @@ pub(crate) fn bucket_document(
     id: FileId,
     kind: DocumentKind,
 ) -> Result<Option<BucketDocument>, Fault> {
-    // The row in memory says whether there is one, which saves most buckets the disk read.
+    // The bucket's row is in memory and records whether the document exists, which avoids a disk read for most buckets.
     if !bucket(store, id)?.is_some_and(|row| row.has(kind)) {
         return Ok(None);
     }
@@ -125,7 +127,7 @@ pub(crate) fn put_published(store: &mut dyn Store, name: &str, row: &PublishedNa
     write(store, Table::BucketNames, name.as_bytes(), row)
 }
 
-/// The name must have a row.
+/// Deletes a published name and decrements the count of names. The name must have a row, or the count becomes wrong.
 pub(crate) fn delete_published(store: &mut dyn Store, name: &str) -> Result<(), Fault> {
     let count = number_of_published(store)?;
     write(store, Table::Meta, NAME_COUNT, &NumberRow(count.saturating_sub(1)))?;

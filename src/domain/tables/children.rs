@@ -20,7 +20,8 @@ pub(crate) fn number_of_children(store: &dyn ReadStore, directory: FileId) -> Re
     Ok(read(store, Table::Children, &keys::entry(directory))?.unwrap_or_default())
 }
 
-/// `None` if the directory has not been empty since schema 1, which did not count them.
+/// The number of subdirectories, or `None` if it is unknown. Schema 1 did not count them, and counting starts only once
+/// the directory is empty.
 pub(crate) fn number_of_subdirectories(store: &dyn ReadStore, directory: FileId) -> Result<Option<u64>, Fault> {
     let children = number_of_children(store, directory)?;
     Ok(if children.all == 0 { Some(0) } else { children.directories })

@@ -1,4 +1,6 @@
-//! `Contents`, `Extents` and `Dead`.
+//! Reads and writes contents (`Contents`), the immutable byte sequences that file versions refer to, and their extents
+//! (`Extents`). A content that has lost its last reference is *dead*, and waits in the queue `Dead` until it is
+//! *reaped*, that is, removed with its extents.
 
 use super::{keys, read, scan_prefix, write};
 use crate::record::Record;
@@ -32,7 +34,7 @@ fn extent_in(store: &dyn ReadStore, content: Option<Content>, at: ExtentAt) -> R
     Ok(match content.map(|content| content.layout) {
         Some(ContentLayout::One(extent)) => (at.offset == 0).then_some(extent),
         Some(ContentLayout::Many(_)) => read(store, Table::Extents, &keys::extent(at))?,
-        // The extents belong to the referenced contents.
+        // These layouts have no extents of their own: they only refer to other contents.
         Some(ContentLayout::Pieces(_) | ContentLayout::Slices(_)) | None => None,
     })
 }
@@ -148,7 +150,7 @@ pub(crate) fn extents_after(
             match Content::from_bytes(value)?.layout {
                 ContentLayout::One(extent) => found.push((id.start(), extent)),
                 ContentLayout::Many(_) => found.extend(extents_of(store, id, 0, limit.saturating_sub(found.len()))?),
-                // The scan reaches the contents that it refers to.
+                // These layouts only refer to other contents, whose extents this scan lists separately.
                 ContentLayout::Pieces(_) | ContentLayout::Slices(_) => {}
             }
             if found.len() >= limit {

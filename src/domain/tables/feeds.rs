@@ -1,15 +1,16 @@
-//! `Feeds`, `Events` and `Notifications`.
+//! Reads and writes each user's change feed (`Feeds`), its events (`Events`), and the notification rules of buckets
+//! (`Notifications`).
 
 use super::{keys, read, scan_prefix, write};
 use crate::record::Record;
 use crate::rows::{Feed, FeedEvent, Notifications, NumberRow};
 use crate::{Fault, FileId, ReadStore, Store, Table, UserId};
 
-/// Buckets with notification rules per cluster. The leader keeps them all in memory.
+/// Maximum number of buckets with notification rules in a cluster. The leader keeps them all in memory.
 pub(crate) const MAX_NOTIFYING_BUCKETS: usize = 500;
 
-/// The key in `Meta` of the number of rows in `Feeds`. It is in memory, so a cluster without feeds reads nothing for
-/// them.
+/// The key in `Meta` of the number of rows in `Feeds`. `Meta` is held in memory, so detecting that there are no feeds
+/// needs no disk read.
 const FEEDS: &[u8] = b"feeds";
 
 pub(crate) fn count_feeds(store: &dyn ReadStore) -> Result<u64, Fault> {
@@ -23,13 +24,13 @@ pub(crate) fn add_to_feeds(store: &mut dyn Store, change: i64) -> Result<(), Fau
     }
 }
 
-/// Users share 256 counters in `Meta`, which must stay small.
+/// The key in `Meta` of a user's `access_losses` counter. All users share 256 counters, because `Meta` must stay small.
 fn access_losses_key(user: UserId) -> Vec<u8> {
     format!("access_losses.{}", user.0 % 256).into_bytes()
 }
 
-/// A counter for losses of access that make no event. While any feed exists, it rises when the user leaves a group or
-/// is disabled, and when a policy of one of the user's buckets is replaced or removed.
+/// Counts the changes that can revoke access without adding an event to a feed. While any feed exists, it rises when
+/// the user leaves a group or is disabled, and when a policy of one of the user's buckets is replaced or removed.
 pub(crate) fn access_losses(store: &dyn ReadStore, user: UserId) -> Result<u64, Fault> {
     Ok(read::<NumberRow>(store, Table::Meta, &access_losses_key(user))?.map_or(0, |count| count.0))
 }

@@ -1,4 +1,4 @@
-//! `Groups`, `GroupNames` and `GroupsOf`.
+//! Reads and writes user groups (`Groups`), and their indexes by name (`GroupNames`) and by member (`GroupsOf`).
 
 use super::{keys, read, write};
 use crate::record::Record;

@@ -1,5 +1,5 @@
-//! The layout of the keys. Integers are big-endian, so that byte order is numeric order and every scan reads one
-//! contiguous range.
+//! The layout of the tables' keys. The comments list each key's parts, with their lengths in bytes in parentheses.
+//! Integers are big-endian, so that byte order is numeric order and every scan reads one contiguous range.
 //!
 //! Parts before the last have a fixed length, so no separator is needed and none can be forged by a name: in
 //! `parent/name` as text the children of `1` and of `10` would mingle, and a name could reach into another directory.
@@ -29,7 +29,8 @@ pub(crate) fn name(parent: FileId, name: &str) -> Vec<u8> {
     [&parent.0.to_be_bytes()[..], name.as_bytes()].concat()
 }
 
-/// The name of an entry that waits to be reaped. It is unique, because an entry is permanently deleted only once.
+/// The name of a permanently deleted entry whose rows still await removal. It is unique, because an entry is
+/// permanently deleted only once.
 pub(crate) fn reap_name(id: FileId) -> String {
     format!("{:016x}", id.0)
 }
@@ -213,7 +214,8 @@ pub(crate) fn lock(file: FileId) -> [u8; 8] {
     file.0.to_be_bytes()
 }
 
-/// `LocksByOwner`: user (8), fence (8): a lock token names its fence, not its file.
+/// `LocksByOwner`: user (8), fence (8). The fence is a lock's unique number. A lock token contains the fence but not
+/// the file id, so this table finds the file.
 pub(crate) fn lock_by_owner(user: UserId, fence: Fence) -> Vec<u8> {
     [user.0.to_be_bytes(), fence.0.to_be_bytes()].concat()
 }

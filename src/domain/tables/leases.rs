@@ -1,4 +1,5 @@
-//! `Leases` and `RangeLocks`.
+//! Reads and writes advisory byte-range locks (`RangeLocks`) and the leases under which clients hold them (`Leases`). A
+//! lease must be renewed, and its locks are released when it ends.
 
 use super::{ExpiryTarget, delete_expiry, keys, put_expiry, read, scan_prefix, schema, write};
 use crate::rows::{Lease, RangeLock, RangeLocks};
@@ -6,9 +7,9 @@ use crate::{ClusterTime, Fault, FileId, ReadStore, Schema, Store, Table, UserId}
 
 /// Maximum leases per user.
 pub(crate) const MAX_LEASES: usize = 256;
-/// Files with locks per lease, so that one command can release them all.
+/// Maximum number of files on which one lease holds locks. It bounds the work of releasing them.
 pub(crate) const MAX_LEASED_FILES: usize = 400;
-/// Ranges that ending a lease rewrites in one command, which takes a few milliseconds.
+/// When a lease ends, one command stops after rewriting this many lock ranges, which takes a few milliseconds.
 const MAX_REWRITTEN_RANGES: usize = 20_000;
 
 pub(crate) fn lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Option<Lease>, Fault> {
@@ -24,7 +25,8 @@ pub(crate) fn put_lease(store: &mut dyn Store, user: UserId, id: u64, lease: &Le
     put_expiry(store, lease.expires_at, &ExpiryTarget::Lease(user, id))
 }
 
-/// Ends a lease, if it exists, and deletes its locks. If their rows are large, `Expire` continues right after `now`.
+/// Ends a lease, if it exists, and deletes its locks. If that is too much work for one command, the lease is set to
+/// expire just after `now`, so that the `Expire` command deletes the rest.
 pub(crate) fn delete_lease(store: &mut dyn Store, user: UserId, id: u64, now: ClusterTime) -> Result<(), Fault> {
     let Some(mut lease) = lease(store, user, id)? else { return Ok(()) };
     delete_expiry(store, lease.expires_at, &ExpiryTarget::Lease(user, id))?;

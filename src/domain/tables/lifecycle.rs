@@ -1,11 +1,13 @@
-//! The rows of `Meta` that belong to the lifecycle scan. They are not backed up: without them a scan starts again.
+//! The rows of `Meta` used by the scan that applies buckets' lifecycle rules: its cursors, and a history of jumps of
+//! the wall clock. They are not backed up: without them a scan starts again.
 
 use super::{keys, read, write};
 use crate::rows::{ClockSteps, LifecycleCursor};
 use crate::{ClusterTime, Fault, FileId, ReadStore, Store, Table, WallTime};
 
 const CLOCK: &[u8] = b"lifecycle.clock";
-/// Followed by the bucket's id. The row exists only during a pass that takes more than one command.
+/// The key prefix of a bucket's scan cursor; the bucket's id follows it. The row exists only during a pass that takes
+/// more than one command.
 const CURSOR: &[u8] = b"lifecycle.cursor.";
 
 fn cursor_key(bucket: FileId) -> Vec<u8> {
@@ -43,14 +45,14 @@ fn add_reading(store: &mut dyn Store, mut steps: ClockSteps, now: ClusterTime, w
     if steps.note(now, wall) { write(store, Table::Meta, CLOCK, &steps) } else { Ok(()) }
 }
 
-/// As [`note_clock`], once the cluster has had lifecycle rules. Every command calls this, so that no version is written
-/// under a wrong clock that goes unrecorded.
+/// As [`note_clock`], but does nothing if the cluster has never had lifecycle rules. Every command calls this, so that
+/// a jump of the wall clock is always recorded if a version is written under the wrong time.
 pub(crate) fn follow_clock(store: &mut dyn Store, now: ClusterTime, wall: WallTime) -> Result<(), Fault> {
     read(store, Table::Meta, CLOCK)?.map_or(Ok(()), |steps| add_reading(store, steps, now, wall))
 }
 
-/// Follows a change of a bucket's rules: its pass starts again, and the dates of the rules refer to the clock as it is
-/// now.
+/// Restarts a bucket's scan after its rules have changed. It also records the current wall clock, to which the dates in
+/// the rules refer.
 pub(crate) fn restart_lifecycle(
     store: &mut dyn Store,
     bucket: FileId,

@@ -1,5 +1,5 @@
-//! `LostBlobs`, which finds a written-off extent by its blob. `Placements` cannot, because the extent may have no
-//! replicas.
+//! The table `LostBlobs`, which maps a blob id to an extent that an admin has written off as lost. `Placements` cannot
+//! serve this lookup, because such an extent may have no replicas.
 
 use super::{read, write};
 use crate::{BlobId, ExtentAt, Fault, ReadStore, Store, Table};

@@ -1,4 +1,5 @@
-//! `Garbage`, `Holds`, `Repairs` and `Sweeps`: the tables of background work.
+//! The tables of background work: copies that await deletion (`Garbage`), the holds with which backups suspend that
+//! deletion (`Holds`), queued repairs (`Repairs`), and the progress of background scans (`Sweeps`).
 
 use super::keys::{self, ExpiryTarget};
 use super::meta::note_repair;
@@ -28,8 +29,8 @@ pub(crate) fn garbage_of(
     rows.iter().map(|(key, _)| Ok(keys::read_garbage(key)?.2)).collect()
 }
 
-/// Whether a released copy of the blob may still be on the server. This is assumed if there are too many rows to
-/// examine.
+/// Whether the server may still store a copy of the blob that is listed as garbage. This is assumed if there are too
+/// many rows to examine.
 pub(crate) fn has_unerased_garbage(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<bool, Fault> {
     const MAX_EXAMINED: usize = 16;
     let rows = scan_prefix(store, Table::Garbage, &keys::placement(server, blob), &[], MAX_EXAMINED)?;
@@ -86,8 +87,8 @@ pub(crate) fn put_garbage(
     write(store, Table::Garbage, &keys::garbage(server, blob, copy), row)
 }
 
-/// Whether a garbage row without a copy id was overtaken by a record of the blob on that server. Such a row erases any
-/// copy that is unreadable at the time, which could now be the recorded one.
+/// Whether a garbage row has no copy id, and the index now records a replica of its blob on the same server. Such a row
+/// deletes whichever copy of the blob is unreadable at the time, so it could now delete that replica.
 pub(crate) fn is_garbage_obsolete(store: &dyn ReadStore, copy: CopyAt) -> Result<bool, Fault> {
     Ok(copy.copy_id == CopyId(0) && super::servers::placement(store, copy.server_id, copy.blob_id)?.is_some())
 }

@@ -1,4 +1,4 @@
-//! `MemberKeys`.
+//! Reads and writes the table `MemberKeys`, which holds each file server's public key under the server's UUID.
 
 use super::{keys, read, write};
 use crate::record::Record;

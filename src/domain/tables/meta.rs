@@ -1,4 +1,5 @@
-//! `Meta`, `Policy`, `Operations` and `Expiries`.
+//! Reads and writes the cluster's counters and cursors (`Meta`), its settings (`Policy`), idempotency records
+//! (`Operations`), and the queue of expiring items (`Expiries`).
 
 use super::keys::{self, ExpiryClass, ExpiryTarget};
 use super::{read, write};
@@ -98,7 +99,7 @@ pub(crate) fn take_fence(store: &mut dyn Store) -> Result<Fence, RuleError> {
     Ok(fence)
 }
 
-/// Makes all later fences greater than `last`.
+/// Sets the counter of lock fencing numbers, so that all later ones are greater than `last`.
 pub(crate) fn put_last_fence(store: &mut dyn Store, last: Fence) -> Result<(), Fault> {
     put_number(store, keys::meta::FENCE, last.0)
 }
@@ -235,7 +236,7 @@ pub(crate) fn put_expired_through(store: &mut dyn Store, class: ExpiryClass, key
     write(store, Table::Meta, class.cursor_key(), &CursorRow(key))
 }
 
-/// The position of `Reap`, as a key of `Names`.
+/// The key in `Names` up to which the `Reap` command has removed permanently deleted entries.
 pub(crate) fn reaped_through(store: &dyn ReadStore) -> Result<Option<Vec<u8>>, Fault> {
     Ok(read::<CursorRow>(store, Table::Meta, keys::meta::REAPED_THROUGH)?.map(|cursor| cursor.0))
 }

@@ -1,4 +1,6 @@
-//! `Parts` and `Pieces`.
+//! Reads and writes the tables of multipart uploads. `Parts` holds the parts of unfinished uploads, each stored as a
+//! separate content (an immutable byte sequence). When an upload is completed, its parts become the *pieces* of the
+//! resulting content, which `Pieces` lists by offset.
 
 use super::contents::start_of;
 use super::{content, extent, keys, read, scan_prefix, slices_in, write};
@@ -63,7 +65,8 @@ pub(crate) fn pieces_from(store: &dyn ReadStore, at: ExtentAt, limit: usize) -> 
     }
 }
 
-/// The first extent of a content, or of the first source of a patched content.
+/// The first extent of a content. A patched content consists of slices of other contents, so for it this is the first
+/// extent of the content that its first slice refers to.
 pub(crate) fn first_extent(store: &dyn ReadStore, id: ContentId, content: &Content) -> Result<Option<Extent>, Fault> {
     match &content.layout {
         ContentLayout::One(extent) => Ok(Some(extent.clone())),

@@ -1,4 +1,4 @@
-//! `Properties`.
+//! Reads and writes the table `Properties`: the user-defined names and values attached to files and directories.
 
 use super::{keys, read, scan_prefix, write};
 use crate::record::Record;

@@ -1,4 +1,5 @@
-//! `Retention`.
+//! Reads and writes the table `Retention`: per-directory settings for how long old versions and deleted entries are
+//! kept.
 
 use super::{keys, read, write};
 use crate::record::Record;

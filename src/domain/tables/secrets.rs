@@ -1,10 +1,10 @@
-//! The rows of `Meta` about secrets.
+//! Reads and writes the rows of `Meta` that hold the data key and the progress of a rotation of the cluster secret.
 
 use super::{keys, read, write};
 use crate::rows::{SecretRotation, WrappedKey};
 use crate::{Fault, ReadStore, Store, Table, UserId};
 
-/// `None` in a new cluster.
+/// The key that encrypts stored secrets, itself encrypted with the cluster secret. `None` in a new cluster.
 pub(crate) fn data_key(store: &dyn ReadStore) -> Result<Option<WrappedKey>, Fault> {
     read(store, Table::Meta, keys::meta::DATA_KEY)
 }

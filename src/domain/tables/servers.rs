@@ -1,4 +1,5 @@
-//! `Servers`, `Ring` and `Placements`.
+//! Reads and writes file servers (`Servers`), their order (`Ring`), and the index of the blobs on each server
+//! (`Placements`).
 
 use super::keys;
 use super::{read, scan_prefix, write};
@@ -85,7 +86,8 @@ pub(crate) fn placements_after(
     rows.iter().map(|(key, value)| Ok((keys::read_placement(key)?.1, Placement::from_bytes(value)?))).collect()
 }
 
-/// The extent that has a copy of the blob on any of `servers`, or that is written off.
+/// Finds the extent that a blob belongs to, by its replicas on `servers`, or else among the extents that an admin has
+/// written off as lost.
 pub(crate) fn extent_of_blob(
     store: &dyn ReadStore,
     servers: &[Server],

@@ -1,4 +1,6 @@
-//! The trees of patched contents, `Patched` and `Drafts`.
+//! Storage for partial writes (patches). A patched content is a B-tree of *slices*, which are byte ranges of other
+//! contents. `Patched` lists the patched files that await compaction or a digest. `Drafts` holds *drafts*: private,
+//! patchable copies of a file's content.
 
 use std::ops::Range;
 
@@ -11,7 +13,7 @@ use crate::{ContentId, Fault, FileId, ReadStore, Store, Table, UserId};
 /// Maximum drafts per user.
 pub(crate) const MAX_DRAFTS: usize = 512;
 
-/// Any content as the root of a tree: an unpatched one is a single slice of itself.
+/// Returns the root node of a content's tree. An unpatched content is represented by one slice that covers all of it.
 pub(crate) fn as_tree(id: ContentId, content: Content) -> SliceNode {
     let size = content.size();
     if let ContentLayout::Slices(root) = content.layout {
@@ -21,7 +23,7 @@ pub(crate) fn as_tree(id: ContentId, content: Content) -> SliceNode {
     SliceNode { size, level: 1, slices: if size > 0 { vec![whole] } else { Vec::new() } }
 }
 
-/// A node that its parent refers to. A missing node must not read as a hole.
+/// Reads a child node of a tree. A missing node is an error, because its range would otherwise be read as zeros.
 pub(crate) fn tree_node(store: &dyn ReadStore, id: ContentId, level: u32) -> Result<SliceNode, RuleError> {
     match require_content(store, id)?.layout {
         ContentLayout::Slices(node) if node.level == level => Ok(node),

@@ -1,4 +1,6 @@
-//! `Entries`, `Names` and `DeletedNames`.
+//! Reads and writes the file tree: files and directories (`Entries`), and their names within each parent (`Names`, or
+//! `Bare` for directories without files). `DeletedNames` holds the *deleted* children in versioned buckets: files whose
+//! newest version is a delete marker, and directories with only such files.
 
 pub(crate) use super::children::{deleted_key, name_key};
 
@@ -47,7 +49,8 @@ pub(crate) fn delete_entry(store: &mut dyn Store, entry: &Entry) -> Result<(), F
 
 pub(crate) fn child(store: &dyn ReadStore, parent: FileId, name: &str) -> Result<Option<FileId>, Fault> {
     let key = keys::name(parent, name);
-    // Most names lead to files. The counts cost nothing extra, because creating a name reads them anyway.
+    // Try `Names` first, because most names are there. The parent's counts then show whether `Bare` must be read. This
+    // costs nothing extra when a name is being created, because that reads the counts anyway.
     let mut found = read::<NumberRow>(store, Table::Names, &key)?;
     if found.is_none() && number_of_children(store, parent)?.any_without_files() {
         found = read(store, Table::Bare, &key)?;
@@ -97,7 +100,8 @@ fn decode_names(rows: &[Row]) -> Result<Vec<(String, FileId)>, Fault> {
     rows.iter().map(|(key, value)| Ok((keys::read_name(key)?.1, FileId(NumberRow::from_bytes(value)?.0)))).collect()
 }
 
-/// Uses one point read, because a scan would have to skip the tombstones of deleted names.
+/// Whether a directory has live children. This reads the stored count, because a scan would have to skip the tombstones
+/// that removed rows leave in the database.
 pub(crate) fn has_children(store: &dyn ReadStore, parent: FileId) -> Result<bool, Fault> {
     Ok(number_of_children(store, parent)?.all > 0)
 }
@@ -106,7 +110,7 @@ pub(crate) fn has_deleted_children(store: &dyn ReadStore, parent: FileId) -> Res
     Ok(number_of_children(store, parent)?.deleted > 0)
 }
 
-/// The deleted file or directory with this name. A directory without deleted names costs no read of that table.
+/// The deleted file or directory with this name. `DeletedNames` is read only if the parent has deleted children.
 pub(crate) fn deleted_child(
     store: &dyn ReadStore,
     parent: FileId,

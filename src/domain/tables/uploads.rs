@@ -1,4 +1,5 @@
-//! `Uploads` and `Pins`.
+//! Reads and writes unfinished uploads (`Uploads`) and pins (`Pins`). A pin keeps a file's data from being erased
+//! during a long read.
 
 use super::keys::{self, ExpiryTarget};
 use super::{delete_expiry, put_expiry, read, scan_prefix, write};

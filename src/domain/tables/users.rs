@@ -1,4 +1,5 @@
-//! `Users`, `Usernames`, `Identities`, `Tokens`, `Sessions`, `Grants`, `GrantsByFile`, and the tables of locks.
+//! Reads and writes accounts, login sessions, grants (shares) and locks, together with their secondary indexes. Each
+//! lock is identified by its *fence*, a number that increases with every new lock.
 
 use super::keys::{self, ExpiryTarget};
 use super::{delete_expiry, put_expiry, read, scan_prefix, write};
@@ -166,9 +167,9 @@ pub(crate) fn locked_in_tree(store: &dyn ReadStore, tree: UserId, limit: usize) 
     rows.iter().map(|(key, _)| Ok(FileId(keys::read_pair(key, Table::LocksByTree)?.1))).collect()
 }
 
-/// A lock has four rows: by entry, by owner and fence, by tree, and by expiry time. A lock on a directory has a fifth.
-/// The shared locks of one entry have their rows by entry and by tree in common, and those that expire together their
-/// expiry row.
+/// Writes a lock's four rows: by entry, by owner and fence, by tree, and by expiry time. A lock on a directory has a
+/// fifth, for its depth. Shared locks on one entry use the same rows by entry and by tree. If they expire at the same
+/// time, they also use the same expiry row.
 pub(crate) fn put_lock(store: &mut dyn Store, file: FileId, lock: &Lock) -> Result<(), Fault> {
     let mut all = other_locks(store, file, lock)?;
     all.insert(all.partition_point(|other| other.fence < lock.fence), lock.clone());

@@ -1,4 +1,5 @@
-//! `Versions`, `Trash` and `Usage`.
+//! Reads and writes old file versions (`Versions`), entries in the trash (`Trash`), and each user's storage usage and
+//! quota (`Usage`).
 
 use super::keys::{self, ExpiryTarget};
 use super::{delete_expiry, put_expiry, read, scan_prefix, write};

@@ -130,8 +130,9 @@ impl ProbedDataDir {
         Ok(())
     }
 
-    /// Fails if this folder needs a migration and belongs to another cluster than `other`. If it is the foreign disk,
-    /// it could not return to its cluster afterwards.
+    /// Fails if this folder needs a format migration and belongs to a different cluster than `other`. This folder may
+    /// be the one that was listed by mistake, and after a migration the older release of its own cluster could no
+    /// longer open it.
     pub(super) fn check_migration_with(&self, other: &Self) -> anyhow::Result<()> {
         let clusters_differ = self.cluster_id.zip(other.cluster_id).is_some_and(|(own, theirs)| own != theirs);
         ensure!(

@@ -1,8 +1,8 @@
 //! Several disks in one process: one file server for each, behind one port.
 //!
-//! Each disk has its own UUID, key, epoch and threads, all of them as with a single data directory, and all disks
-//! advertise the same URL. The identity is stored on the disk, so its path and its position in the list mean nothing. A
-//! disk that is missing, fails or hangs is retried while the others serve. Start with `slot`.
+//! Each disk has its own UUID, key, epoch and threads, just like a file server with a single data directory. All disks
+//! advertise the same URL. A disk stores its own identity, so its path and its position in the list may change. A disk
+//! that is missing, fails or hangs is retried while the others serve. Start with `slot`.
 
 mod folder;
 mod metrics_page;
@@ -35,7 +35,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct DiskList {
     pub folders: Vec<PathBuf>,
-    /// A new disk may be on the file system of another one.
+    /// Whether a new data directory may be on the same file system as another one, or on the root file system.
     pub may_share_file_system: bool,
 }
 
@@ -138,7 +138,7 @@ impl MultiDiskServer {
     /// Stops all disks as [`FileServer::shutdown`] does.
     ///
     /// # Errors
-    /// When a disk hangs. The others are closed then.
+    /// If a disk hangs. The other disks are still closed.
     pub async fn shutdown(&self) -> anyhow::Result<()> {
         self.stop.cancel();
         let mut table = self.shared.table.subscribe();

@@ -1,4 +1,5 @@
-//! The task of one listed folder: it opens the folder, runs its file server, and tries again whenever that ends.
+//! The task that supervises one configured data directory. It inspects (probes) the folder, reserves (claims) it unless
+//! it conflicts with another disk, and runs its file server. After a failure it starts over.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,7 +26,8 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum delay between starts of a disk that keeps failing; each start may verify copies and begin an epoch. The
 /// backoff is reset once a disk has run this long.
 const MAX_RETRY: Duration = Duration::from_secs(300);
-/// How long a new disk waits for the others, one of which may hang.
+/// How long a new disk waits for the disks that take precedence over it to open or fail. The wait is bounded because
+/// one of them may hang.
 const MAX_TURN_WAIT: Duration = Duration::from_secs(10);
 /// How long a disk that holds copies waits for the other disks to be probed.
 const MAX_PROBE_WAIT: Duration = Duration::from_secs(2);

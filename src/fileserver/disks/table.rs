@@ -30,7 +30,8 @@ pub(super) struct DiskTable {
     pub(super) may_share_file_system: bool,
     /// Known once the directory has admitted a disk.
     pub(super) cluster_id: Option<ClusterId>,
-    /// Keyed by UUID, because a disk may come back at another path.
+    /// The fence of each disk, which records a failed sync. Keyed by UUID, because a disk may come back at another
+    /// path.
     pub(super) fences: BTreeMap<ServerUuid, SyncFence>,
 }
 
@@ -90,7 +91,8 @@ impl DiskTable {
         self.entries.values().filter(|entry| !entry.stop.is_cancelled())
     }
 
-    /// A caller of an earlier release names no disk. It gets the oldest one, which is the former `server.data_dir`.
+    /// Finds the open disk that a connection asks for by `name`. A caller of an earlier release names no disk, and gets
+    /// the one with the lowest server id, which is the former `server.data_dir`.
     pub(super) fn route(&self, name: Option<&[u8]>) -> Option<ConnectionSender> {
         let mut open = self.entries.values().filter_map(|entry| entry.open.as_ref());
         let found = match name {
@@ -105,8 +107,8 @@ impl DiskTable {
         self.listed().all(|entry| entry.folder.is_some() || entry.failure.is_some())
     }
 
-    /// Whether the new disk in `slot` has waited for those that win a conflict with it: used disks, and those listed
-    /// before it.
+    /// Whether the new disk in `slot` may be opened now. All disks that would win a conflict with it must have opened
+    /// or failed first: those that already have an identity, and those listed before it.
     pub(super) fn is_turn_of(&self, slot: DiskSlotId) -> bool {
         let comes_later =
             |other: DiskSlotId, entry: &DiskTableEntry| other > slot && entry.folder.is_some() && !entry.is_used();
@@ -154,7 +156,8 @@ impl DiskTable {
         Ok(())
     }
 
-    /// For `/readyz`: another machine should not be stopped while any disk here is missing.
+    /// The reason why `/readyz` should fail, if any. One unready disk is enough, because an operator should not stop
+    /// another machine while a disk here is out of service.
     pub(super) fn not_ready(&self) -> Option<&'static str> {
         self.listed().find_map(|entry| match &entry.open {
             Some(open) => open.server.view.borrow().not_ready(),

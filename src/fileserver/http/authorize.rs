@@ -1,4 +1,5 @@
-//! Authorizes calls by certificate and capability.
+//! Authorizes calls by the caller's certificate and by a capability, a token from a directory node that permits one
+//! kind of operation on this server.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -100,8 +101,8 @@ pub(super) struct AuthorizedBlobCall {
 }
 
 impl AuthorizedBlobCall {
-    /// The epoch for the receipt: the one at the start of the call. If a new epoch begins meanwhile, the receipt must
-    /// not count.
+    /// The epoch for the receipt that confirms a stored copy. It is the epoch at the start of the call, so that the
+    /// directory does not count the copy if a new epoch has begun meanwhile.
     pub(super) fn epoch(&self) -> Result<Epoch, BlobApiError> {
         self.epoch.ok_or_else(not_admitted)
     }

@@ -178,7 +178,7 @@ pub(super) async fn head(
 ) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
     let granted = authorize(&context, &caller, CapabilityMethod::Head, Some(blob_id)).await?;
-    // Without an epoch there is no receipt.
+    // The response confirms the copy for the current epoch, so fail if this server has no epoch yet.
     granted.epoch()?;
     let store = Arc::clone(&context.store);
     let record = blocking(move || store.confirm(blob_id)).await??;
@@ -209,7 +209,8 @@ pub(super) async fn delete(
 ) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
     authorize(&context, &caller, CapabilityMethod::Delete, Some(blob_id)).await?;
-    // Directory nodes delete in batches. Here the caller names one copy, and need not have derived it from an index.
+    // The log position, which detects a directory whose index was rolled back, is optional here. Directory nodes delete
+    // through the batch call, and a caller that names a single copy need not have taken it from an index.
     if caller.headers.contains_key(ringmaster_protocol::safe_mode::LOG_POSITION) {
         permit_deletion(&context, &caller).await?;
     }

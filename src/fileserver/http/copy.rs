@@ -4,8 +4,8 @@
 //! So two copies that are damaged in different chunks repair each other. The SHA-256 of the result is checked as for
 //! any other copy.
 //!
-//! If the source is this server itself, it rewrites its own copy under the new id. Repair adopts a released copy in
-//! this way.
+//! If the source is this server itself, it rewrites its own copy under the new id. In this way, repair can reuse a copy
+//! that was already scheduled for deletion.
 
 use std::sync::Arc;
 

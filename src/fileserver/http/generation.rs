@@ -1,5 +1,5 @@
-//! Refuses requests from directory nodes of another generation, names this server's generation to probes, and notes
-//! which node has probed.
+//! Middleware that refuses requests from directory nodes of another generation. For health probes (`/healthz`), it also
+//! adds this server's generation to the response and records which node sent the probe.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue};
@@ -34,7 +34,8 @@ pub(super) async fn fence(context: &BlobApiContext, request: Request, next: Next
         for (name, value) in context.generation.own().headers() {
             response.headers_mut().insert(name, HeaderValue::try_from(value).expect("a stamp is visible ASCII"));
         }
-        // A recovery asks these nodes whether the cluster still runs.
+        // Tell an operator which directory nodes this server knows, so that a recovery can check whether they are still
+        // running.
         if is_operator && let Ok(nodes) = HeaderValue::try_from(context.view.borrow().nodes.join(" ")) {
             response.headers_mut().insert(DIRECTORY_NODES, nodes);
         }

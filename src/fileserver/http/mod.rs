@@ -58,7 +58,7 @@ pub(super) const MAX_CHECKS: usize = 4;
 pub(super) struct BlobApiContext {
     pub(super) store: Arc<BlobStore>,
     pub(super) view: watch::Receiver<MembershipView>,
-    /// The peer URL of the directory node that has probed last.
+    /// The peer URL of the directory node that most recently requested `/healthz`.
     pub(super) prober: watch::Sender<String>,
     pub(super) enrollment: Arc<FileServerEnrollment>,
     pub(super) generation: Arc<GenerationGuard>,
@@ -100,7 +100,8 @@ pub(super) fn router(context: Arc<BlobApiContext>) -> Router {
         .with_state(context)
 }
 
-/// Both steps share one layer, because each axum layer allocates for every request.
+/// Runs the error handling and the generation check. They share one layer, because each axum layer allocates for every
+/// request.
 async fn middleware(State(context): State<Arc<BlobApiContext>>, request: Request, next: Next) -> Response {
     error::finish(&context, request, |request| generation::fence(&context, request, next)).await
 }

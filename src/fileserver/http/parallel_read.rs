@@ -1,7 +1,7 @@
 //! Reads the parts of a batch on one thread while that is fast, and in parallel otherwise.
 //!
-//! Reading from the page cache is faster than waking a thread. Disk reads should wait in the disk's queue, not behind a
-//! sector that takes seconds.
+//! Reading from the page cache is faster than waking a thread, so one thread is best for cached data. Reads that go to
+//! the disk run in parallel, so that one sector that takes seconds does not hold up the others.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! `POST /log-position`, and the refusal of deletions from a directory that is behind that position.
+//! Handles `POST /log-position`, which stores the highest position of the directory's log that this server has seen. A
+//! directory that is behind that position may have been rolled back, so its deletions are refused.
 
 use std::sync::Arc;
 
@@ -29,8 +30,9 @@ pub(super) async fn exchange(
 
 /// Refuses a deletion that is based on an older index than this server has seen.
 ///
-/// A caller that names no position runs a release before schema 2. Positions are stored only from that schema on, so
-/// such a caller is obeyed during a rolling upgrade, and is behind afterwards.
+/// A caller that sends no position runs a release from before schema 2, and counts as being at position zero. File
+/// servers store positions only once the cluster uses that schema, so such a caller's deletions are accepted during a
+/// rolling upgrade and refused afterwards.
 pub(super) async fn permit_deletion(context: &BlobApiContext, caller: &BlobApiCaller) -> Result<(), BlobApiError> {
     let position = match caller.headers.get(LOG_POSITION) {
         None => LogPosition::default(),

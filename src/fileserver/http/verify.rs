@@ -27,7 +27,7 @@ pub(super) async fn verify(
 ) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
     let granted = authorize(&context, &caller, CapabilityMethod::Verify, Some(blob_id)).await?;
-    // Without an epoch there is no receipt.
+    // The receipt must contain the epoch, so fail before reading the copy if this server has none yet.
     granted.epoch()?;
     let Query(VerifyQuery { copy_id, bytes_per_second }) = query.map_err(invalid_query)?;
     let _permit =

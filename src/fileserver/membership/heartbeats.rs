@@ -43,8 +43,8 @@ impl FileServerMembership {
 
     pub(super) fn measured(&mut self, measured: Option<DiskMeasurement>) {
         self.measuring = None;
-        // A disk that cannot be measured fails the probes as well. Otherwise they would keep it up, and nothing would
-        // be repaired.
+        // A disk that cannot be measured is marked as hung, so that `/healthz` fails too. Otherwise the directory's
+        // probes would succeed, the server would count as up, and its copies would not be repaired.
         if self.hangs(measured.is_none()) && measured.is_some() {
             tracing::info!("the disk responds again");
         }
@@ -88,8 +88,9 @@ impl FileServerMembership {
         }
     }
 
-    /// A node probes when it misses heartbeats. If it is unknown here, all known nodes may have been replaced, and this
-    /// server would pass the probes forever without sending a heartbeat or an inventory.
+    /// Adds the node that has just probed this server to the heartbeat targets, if it is new. A node probes when it
+    /// receives no heartbeats. If all known nodes have been replaced, this server would otherwise pass the probes
+    /// forever without delivering a heartbeat or an inventory.
     pub(super) fn on_probed(&mut self) {
         let known = self.nodes.iter().map(|node| node.url.clone());
         let urls: Vec<String> = std::iter::once(self.prober.borrow().clone()).chain(known).collect();

@@ -1,4 +1,5 @@
-//! Commits and deletes copies.
+//! Commits and deletes copies. A large copy has its own file. A small copy is *packed*: it is a record in a shared,
+//! append-only segment file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,7 +26,8 @@ pub(crate) struct DurableCopy {
 }
 
 impl DurableCopy {
-    /// Call this only when the copy's receipt is sent next.
+    /// Call this only just before acknowledging the copy to its sender, because it tells the simulator that the copy is
+    /// durable.
     pub(crate) fn new(record: CopyRecord, existed: bool) -> Self {
         observe(|| hooks::CopyStoredEvent { blob_id: record.blob_id, copy_id: record.copy_id });
         Self { record, existed }
@@ -87,7 +89,8 @@ impl BlobStore {
         let leaf = self.layout.leaf(shard_number, leaf_number);
         let dir = self.layout.fence.open_dir(&leaf)?;
         if is_replacing && self.has_sidecar(blob_id) {
-            // One rename cannot replace the two files of an earlier format.
+            // An earlier format stored a copy as a data file and a checksum file. One rename cannot replace both, so
+            // remove them first.
             self.remove_file(&mut shard, blob_id)?;
         }
         self.unlink_sidecar(blob_id, &dir)?;
@@ -172,7 +175,7 @@ impl BlobStore {
         }
     }
 
-    /// As [`Self::head`], for a receipt: the copy is durable afterwards.
+    /// As [`Self::head`], but also makes sure that the copy is durable, so that it can be confirmed to the directory.
     ///
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
@@ -183,7 +186,9 @@ impl BlobStore {
         Ok(record)
     }
 
-    /// Writes a packed copy again if an unread record may delete it, because the directory is about to count on it.
+    /// Appends a packed copy again if a later record that is not indexed yet, such as one in an unreadable part of a
+    /// segment, might delete it. The directory is about to rely on the copy, and the new record takes precedence over
+    /// all earlier ones.
     ///
     /// # Errors
     /// `Full`, `Refused`, `Unready` or `Io`.
@@ -284,8 +289,9 @@ impl BlobStore {
         }
     }
 
-    /// Finds the copy to delete. The pack and the file are each judged by their own copy id: they hold the same copy
-    /// during a migration, and different ones after an interrupted replacement or the return of a segment.
+    /// Finds the copy to delete. A blob can be both in a pack and in its own file, so each is compared with `copy_id`
+    /// separately. They hold the same copy during a migration, and different copies after an interrupted replacement or
+    /// after a missing segment file was restored.
     fn deletion_target(&self, blob_id: BlobId, copy_id: CopyId) -> Result<DeletionTarget, BlobStoreError> {
         let is_named = |existing: CopyRecord| {
             copy_id != NO_COPY && (existing.copy_id == copy_id || is_injected(InjectedBug::DeleteWithoutCopyId))
@@ -301,7 +307,8 @@ impl BlobStore {
         let in_file = match if is_absent { Err(BlobStoreError::Missing) } else { self.open_file(blob_id) } {
             Ok(file) => is_named(file.trailer.record),
             Err(BlobStoreError::Missing) => false,
-            // The read error may be temporary, and the deletion meant for the packed copy or for an earlier one.
+            // Delete an unreadable file only if the index identifies it as this copy. The read error may be temporary,
+            // and the deletion may be meant for the packed copy or for an earlier one.
             Err(BlobStoreError::Damaged { .. }) if is_file_hidden => self.indexed_file(blob_id)? == Some(copy_id),
             Err(BlobStoreError::Damaged { .. }) => {
                 copy_id == NO_COPY || self.indexed_file(blob_id)?.is_none_or(|known| known == copy_id)
@@ -360,7 +367,8 @@ impl BlobStore {
     }
 }
 
-/// Stops at 0, because a file may have grown, or have been added by hand, since the count.
+/// Subtracts from a total, but stops at 0, because a file may have grown or been added by hand since the blobs were
+/// counted at startup.
 fn saturating_decrease(total: &AtomicU64, by: u64) {
     _ = total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |total| Some(total.saturating_sub(by)));
 }

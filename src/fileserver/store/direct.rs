@@ -1,7 +1,7 @@
 //! Direct I/O for large copies. It takes a tenth of the CPU time of filling the page cache, and evicts nothing from it.
 //!
-//! Only aligned parts go this way. The end of a copy and its trailer use the page cache, so that the file needs no
-//! padding. So does any transfer that the file system refuses.
+//! Only aligned parts use direct I/O. The end of a copy and the checksums after it use the page cache, so that the file
+//! needs no padding. The page cache is also the fallback if the file system refuses direct I/O.
 
 use std::io;
 use std::ops::Range;
@@ -15,16 +15,17 @@ use crate::hooks::{FileServerRarePath, tuned_count};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{DIRECT_ALIGNMENT, File};
 
-/// In bytes per second: more than a SATA link delivers. The network cannot take much more, so such a disk needs no
-/// cache.
+/// The read rate, in bytes per second, from which a disk counts as fast. It is more than a SATA link delivers. The
+/// network cannot carry much more, so such a disk gains little from the page cache.
 const FAST_DISK_RATE: u64 = 700 * 1024 * 1024;
 /// A disk counts as slow after this many slow reads in a row. A few may be due to busy processors.
 const SLOW_READS: u32 = 64;
-/// One of this many reads of a slow disk is direct, to notice that it was only busy.
+/// On a slow disk, one in this many reads is still direct, to detect a fast disk that was only busy for a while.
 const PROBE_INTERVAL: u32 = 32;
 /// A disk with an IOPS quota is fast until the quota is spent, and then blocks a read for about this long or longer.
 const STALL_THRESHOLD: Duration = Duration::from_millis(40);
-/// Reads that use the page cache after a stall. Far fewer than 1 % of all reads then stall for want of the cache.
+/// How many reads use the page cache after a direct read has stalled. This keeps stalled direct reads far below 1 % of
+/// all reads.
 const CACHED_AFTER_STALL: u32 = 1024;
 
 /// A shorter transfer gains nothing, as measured on ext4.
@@ -65,8 +66,8 @@ pub(super) fn write(file: &File, bytes: &[u8], direct: usize, offset: u64) -> io
     Ok(written)
 }
 
-/// Reads the large copies of one disk: directly while it is fast, and otherwise through the page cache, which spares a
-/// slow disk the popular files and reads ahead.
+/// Reads the large copies of one disk: with direct I/O while the disk is fast, and otherwise through the page cache,
+/// which serves popular files from memory and reads ahead.
 #[derive(Debug, Default)]
 pub(super) struct AdaptiveDirectReads {
     /// Large reads since the last fast one.
@@ -76,8 +77,8 @@ pub(super) struct AdaptiveDirectReads {
 }
 
 impl AdaptiveDirectReads {
-    /// Reads exactly `range`, which begins at a chunk boundary. A read `for_repair` is direct on a slow disk too:
-    /// nobody reads it again, and read-ahead would take the disk's operations in bursts.
+    /// Reads exactly `range`, which begins at a chunk boundary. A read `for_repair` is direct even on a slow disk,
+    /// because the data is not read again, and the kernel's read-ahead would load the disk in bursts.
     pub(super) fn read(
         &self,
         clock: &SharedClock,

@@ -1,8 +1,9 @@
 //! Takes a disk out of service after a failed sync.
 //!
-//! A failed sync leaves it unknown which pages reached the disk, and the kernel reports the failure only once: a second
-//! attempt would succeed for lost data. So every later sync of that store fails, which prevents any further receipt,
-//! and its file server stops. The next one on that disk verifies its copies as after a crash.
+//! After a failed sync it is unknown which pages reached the disk. The kernel reports the failure only once, so a
+//! second attempt would succeed although data is lost. The store is therefore *fenced*: all its later syncs fail, so no
+//! further copy is acknowledged, and its file server stops. The next start on that disk verifies the copies as after a
+//! crash.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -23,7 +24,8 @@ const MARKER: &str = "sync-failed";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SyncFence {
     closed: CancellationToken,
-    /// Stands in for the marker, which the disk may refuse, for as long as the process lives.
+    /// Remembers the failure for the lifetime of the process, because the failing disk may be unable to store the
+    /// marker file.
     has_failed: Arc<AtomicBool>,
     marker: Option<Arc<PathBuf>>,
 }
@@ -136,7 +138,8 @@ impl DirSyncHandle<'_> {
         self.fence.check_sync(self.dir.sync_all(), self.path)
     }
 
-    /// As [`Self::sync`], for a caller that has changed nothing. A disk that has become read-only still serves it.
+    /// As [`Self::sync`], but also succeeds on a file system that has become read-only. It is meant for callers that
+    /// have changed nothing.
     #[track_caller]
     pub(super) fn sync_if_writable(&self) -> Result<(), BlobStoreError> {
         #[cfg(test)]

@@ -12,7 +12,8 @@ use ringmaster_platform::fs::{self, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::simulation::tuned;
 
-/// Writeback starts after every this many bytes, because no data is received during a sync. An estimate.
+/// Background writeback is started each time this many bytes have been written. That keeps the next sync short, which
+/// matters because the upload pauses during a sync. The value is an estimate.
 const WRITE_BEHIND_BYTES: u64 = 2 * 1024 * 1024;
 
 /// A smaller preallocation costs more than it gains.
@@ -106,8 +107,8 @@ impl BlobFileWriter {
         let before = self.written;
         let direct = direct::write(&self.file.data, bytes, direct::writable(bytes, before).len(), before)
             .map_err(disk::failed("cannot write", &self.file.path))?;
-        // After the write, so that the comparison with the sender's CRC also covers the time that the bytes spent in
-        // memory.
+        // Compute the checksums after the write, so that the comparison with the sender's CRC also detects bytes that
+        // were corrupted in memory before being written.
         self.crcs.update(bytes);
         self.written += bytes.len() as u64;
         let filled = |step: u64| before / step * step..self.written / step * step;

@@ -130,7 +130,8 @@ struct BlobShardState {
     durable: bool,
     /// Whether the blobs of a leaf directory are in the totals.
     counted: [bool; MAX_LEAVES],
-    /// Whether the count found blobs in a leaf directory that fit in a pack, or may be packed already.
+    /// Whether the startup count found blob files in a leaf directory that are small enough for a pack, or that may
+    /// also have a packed copy.
     has_small: [bool; MAX_LEAVES],
 }
 
@@ -141,14 +142,16 @@ pub(super) struct BlobStore {
     packs: PackStore,
     /// Copies up to this size are packed; 0 disables packing.
     pack_below: u64,
-    /// Every change to a blob holds its shard's lock, a deletion also during the directory sync. Reads take no lock.
+    /// Every change to a blob holds its shard's lock. A deletion keeps the lock until the directory is synced. Reads
+    /// take no lock.
     shards: Vec<Mutex<BlobShardState>>,
     clock: SharedClock,
     /// The operator's limit on the bytes of all blobs.
     limit: Option<u64>,
     /// The total bytes of unpacked blobs.
     used: AtomicU64,
-    /// The value of `used` saved by the last run, or `u64::MAX` if unknown. Reset to 0 after the count.
+    /// The value of `used` that the last run saved, or `u64::MAX` if it is unknown. It is reset to 0 once
+    /// `BlobStore::count` has finished.
     used_at_start: AtomicU64,
     blobs: AtomicU64,
     /// Bytes reserved by writes in flight.
@@ -270,7 +273,8 @@ impl BlobStore {
             self.mark_read_only();
         }
         let (used, blobs) = self.totals();
-        // A server that was full stays full until its blobs are counted.
+        // Until the blobs are counted after a start, assume at least the usage that the last run saved, so that a full
+        // server does not report free space.
         let at_least = self.packs.totals().0.saturating_add(self.used_at_start.load(Ordering::Relaxed));
         let reserve = (space.total / 100).min(MAX_RESERVE_BYTES);
         let capacity = self.limit.map_or(space.total, |limit| limit.min(space.total));

@@ -137,7 +137,8 @@ impl CopyReader {
         self
     }
 
-    /// Says whether the bytes are for a repair or a move, which leaves the page cache to users.
+    /// Marks the read as part of a repair or a move. Such reads avoid the page cache, so that they do not evict data
+    /// that users read.
     #[must_use]
     pub(crate) fn for_repair(mut self, for_repair: bool) -> Self {
         self.for_repair = for_repair;
@@ -175,8 +176,8 @@ impl CopyReader {
             }
             CopyReaderSource::File(file) => {
                 match file.read(&self.store, start..stop, self.from_disk, self.for_repair) {
-                    // An unreadable sector fails the whole read, but the chunks before it may be the only good ones
-                    // left.
+                    // One unreadable sector fails the read of the whole block. Retry chunk by chunk, because no other
+                    // copy may have the chunks before it intact.
                     Err((good, _)) if good.is_empty() && stop - start > CHUNK_BYTES => {
                         self.block = CHUNK_BYTES;
                         return self.next_block();

@@ -37,12 +37,14 @@ impl BlobStore {
     /// `Io`.
     pub(crate) fn sum(&self, first: u16) -> Result<InventoryRangeSum, BlobStoreError> {
         if first == 0 && !FileServerBug::InventoryIgnoresSegments.is_injected() {
-            // The sums of small copies come from the index, which does not notice a file that vanishes.
+            // The sums of small copies come from the index, which would not notice a missing segment file, so check
+            // those files once per inventory.
             self.packs.check_segments()?;
         }
         let mut sum = Some(CopySum::default());
         let (mut left, mut next, mut through) = (layout::positions().skip(usize::from(first)).peekable(), first, None);
-        // End the range at a damaged copy, so that it causes no further directory to be listed.
+        // End the range after a directory with a damaged copy. Such a range has to be reported copy by copy, so it
+        // should stay small.
         while let Some(at) = left.next_if(|_| sum.is_some_and(|sum| sum.copies < copies_per_part())) {
             let (ids, found) = (layout::ids_of(at.0, at.1), self.sum_of_files(at)?);
             let mut packed = CopySum::default();

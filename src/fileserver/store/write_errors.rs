@@ -25,7 +25,8 @@ use ringmaster_platform::fs::{self, File};
 const FIRST_WAIT: Duration = Duration::from_secs(2);
 /// After this long without a failure, the probe delay is reset to `FIRST_WAIT`.
 const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(600);
-/// A write or measurement that takes this long counts as hung. No sender waits longer for its receipt.
+/// The disk counts as hung if a write, or a query of its free space, takes this long. No sender waits longer for a copy
+/// to be acknowledged.
 pub(crate) const HANG_TIMEOUT: Duration = Duration::from_secs(10);
 /// More than any file system reserves for itself. A "disk full" error with this much free space indicates a fault or a
 /// user quota.
@@ -205,7 +206,8 @@ impl BlobStore {
     /// Tests a small write in `tmp/` and its rename into `blobs/`. Blocks for as long as the disk does.
     pub(crate) fn probe(&self) {
         if self.packs.is_index_lost() {
-            // No copy can be stored without the index, because its blob may already have one here.
+            // Without the pack index, no copy can be stored, because the store cannot check whether it already has a
+            // copy of the same blob.
             self.write_health.refuse(&BlobStoreError::Unready.to_string());
             return;
         }

@@ -14,8 +14,8 @@ use ringmaster_platform::hashing::Sha256Hasher;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId, Sha256};
 
-/// For a copy of declared length, the reservation doubles as data arrives, growing by at least this much. A declaration
-/// alone thus takes no space from others, and a large copy has few fragments.
+/// The minimum step by which disk space is reserved for a copy of declared length. The reservation doubles as data
+/// arrives. Declaring a large length thus takes no space from other uploads, and a large copy still has few fragments.
 fn min_reservation_bytes() -> u64 {
     tuned("blob reservation bytes", 4 * 1024 * 1024, 1_024..=65_536)
 }

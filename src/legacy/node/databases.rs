@@ -102,7 +102,7 @@ fn convert_entries(
 
 fn convert_command(index: u64, command: &[u8], old: &mut dyn Store, new: &mut dyn Store) -> Result<Vec<u8>, Fault> {
     let mut old_changes = StoreOverlay::new(&*old);
-    // A rejection is a result like any other.
+    // Ignore whether the command was rejected. Only its row changes matter.
     let _ = machine::apply(&mut old_changes, index, &machine::record::decode_entry(command)?)?;
     let old_changes = old_changes.into_changes().collect();
     let mut changes = StoreOverlay::new(&*new);
@@ -112,8 +112,8 @@ fn convert_command(index: u64, command: &[u8], old: &mut dyn Store, new: &mut dy
     Ok(entry)
 }
 
-/// Keeps the vote and the commit mark. The log now starts after the applied entry, so a node that lacks earlier entries
-/// receives a snapshot.
+/// Copies the Raft vote and the id of the last committed entry. The new log starts after the applied entry, so a node
+/// that lacks earlier entries receives a snapshot.
 fn copy_marks(old: &Database, new: &Database, applied: Option<LogId>, last: Option<u64>) -> anyhow::Result<()> {
     let mark = |key| old.value(MARKS, key)?.map(|bytes| raft::open::<LogId>(key, &bytes)).transpose();
     let index = |id: Option<LogId>| id.map(|id| id.index);

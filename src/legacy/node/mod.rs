@@ -22,7 +22,8 @@ use crate::data_dir::{IDENTITY, PROMISED_SCHEMA, STAGING, is_half_switched, old_
 
 /// The folder that keeps the old data.
 const KEPT: &str = "before-upgrade";
-/// One of the first two is always in place, so that an older release never mistakes the directory for an empty one.
+/// The folders that the upgrade replaces, one at a time. At least one of `raft` and `state` is thus always in place, so
+/// an older release never mistakes the data directory for an empty one.
 const FOLDERS: [&str; 3] = ["raft", "state", "snapshots"];
 
 /// The result of [`upgrade`].
@@ -68,7 +69,7 @@ pub fn upgrade(dir: &Path) -> anyhow::Result<Upgraded> {
             }
         }
     }
-    // It is empty by now, or absent.
+    // The staging folder is empty by now, or absent.
     let _ = fs::remove_dir(&staging);
 
     let path = dir.join(IDENTITY);
@@ -91,7 +92,7 @@ fn lock(dir: &Path) -> anyhow::Result<File> {
     }
 }
 
-/// Refuses what would make a rename fail or overwrite something.
+/// Fails if the directory's layout would make one of the upgrade's renames fail or overwrite existing data.
 fn check_layout(dir: &Path) -> anyhow::Result<()> {
     let kept = dir.join(KEPT);
     let is_free = match fs::read_dir(&kept) {
@@ -114,7 +115,7 @@ fn check_layout(dir: &Path) -> anyhow::Result<()> {
 /// Builds the complete new content of the directory in the staging folder.
 fn stage(dir: &Path, mut identity: Value) -> anyhow::Result<()> {
     let staging = dir.join(STAGING);
-    // Left by an interrupted run, and stale if the old release has run since.
+    // Discard the staging folder of an interrupted run, because it is stale if the old release has run since.
     if staging.try_exists()? {
         fs::remove_dir_all(&staging).with_context(|| format!("cannot remove {}", staging.display()))?;
     }

@@ -18,7 +18,7 @@ pub(super) const USED: &[u8] = b"raft.used";
 
 const VERSION: u8 = 1;
 
-/// The version, the CRC-32C of key and record, and the record.
+/// Encodes a record for storage: a version byte, the CRC-32C of the key and the record, and then the record.
 pub(super) fn seal(key: &[u8], record: &impl Message) -> Vec<u8> {
     let body = record.encode_to_vec();
     [&header(key, &body)[..], &body].concat()

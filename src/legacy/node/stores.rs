@@ -8,7 +8,8 @@ use ringmaster_domain::{AccessScope, Fault, ReadStore, Store, Table};
 use ringmaster_rocks::RocksOptionsFactory;
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, Direction, IteratorMode, Options};
 
-/// Memtables of one database together, and of one column family: what a node uses for its state.
+/// The memtable sizes in bytes, for a whole database and for one column family. A node uses the same sizes for its
+/// state.
 const WRITE_BUFFERS: usize = 64 << 20;
 const WRITE_BUFFER: usize = 16 << 20;
 

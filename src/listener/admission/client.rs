@@ -36,7 +36,7 @@ pub enum ConnectionLimitError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AddressBlock {
     V4(u32),
-    /// A /64.
+    /// The first 64 bits of an IPv6 address (its /64 prefix).
     V6(u64),
 }
 

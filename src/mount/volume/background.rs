@@ -14,9 +14,10 @@ use super::Volume;
 use crate::invalidation::KernelCacheItem;
 
 const TICK: Duration = Duration::from_secs(1);
-/// Linux's default for dirty pages.
+/// Uncommitted changes are written back at this age, which is Linux's default for dirty pages.
 const WRITE_BACK_AGE: Duration = Duration::from_secs(30);
-/// Leaves most of a draft's lifetime for an outage.
+/// Interval between renewals of a draft, the private copy in the cluster that holds an unlinked open file. It is a
+/// tenth of the draft's lifetime, so that the draft survives a long outage.
 const DRAFT_RENEWAL: Duration = Duration::from_secs(DRAFT_SECS / 10);
 /// A mount that is stopped during an outage waits this long, then keeps uncommitted data in the cache folder.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,7 +48,8 @@ impl Volume {
         let Some(file) = self.open_file(ino).filter(|file| file.local().is_some()) else { return };
         let state = &mut *file.state.write().await;
         let Some(dirty) = &state.dirty else { return };
-        // A rewrite keeps the old content until it is complete, if the cache allows.
+        // An unlinked file, or one that was truncated to zero and is being rewritten, is written back only if the cache
+        // is nearly full. Other clients thus see the old content until the rewrite is complete.
         let can_wait = state.draft.is_some() || (dirty.truncate == Some(0) && state.base.size > 0);
         let is_cache_full = self.cache.dirty_bytes() > self.cache.limit - self.cache.limit / 8;
         if is_cache_full || (!can_wait && dirty.since.elapsed() >= WRITE_BACK_AGE) {

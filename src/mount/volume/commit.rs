@@ -1,4 +1,6 @@
-//! Commits the changes of an open file: as one patch if they fit, otherwise through a draft.
+//! Commits the changes of an open file. If they fit, they are sent as one patch, a request that changes byte ranges.
+//! Otherwise they are sent in several patches to a draft, a private copy of the file in the cluster, which is then
+//! committed atomically. An early upload may already have filled that draft while the file was being written.
 //!
 //! A commit whose outcome is unknown is never sent again, because it may have taken effect. Its data is kept for the
 //! user instead.
@@ -21,10 +23,12 @@ use crate::invalidation::KernelCacheItem;
 use crate::open_file::OpenInodeState;
 use crate::uploader::{DraftGuard, discard_draft};
 
-/// After this many drafts have lost to other writers, a commit gives up atomicity in order to finish.
+/// How often a commit through a draft is attempted while other clients keep changing the file. The changes are then
+/// committed as separate patches, which is not atomic.
 const DRAFT_ATTEMPTS: usize = 3;
-/// Attempts for a rewrite, which loses its draft only to server failures. The commit then fails, because sending it in
-/// pieces would expose a truncated file.
+/// Attempts for a rewrite, which is a change that first truncates the file to zero. Its draft does not conflict with
+/// other writers, and is lost only through server failures. After the last attempt the commit fails, because separate
+/// patches would expose a truncated file.
 const REWRITE_ATTEMPTS: usize = 10;
 /// Concurrent patches per commit. Large patches are limited further by their memory.
 const PARALLEL_PATCHES: usize = 8;
@@ -35,7 +39,8 @@ impl Volume {
         if state.draft.is_some() { Ok(()) } else { self.write_back(state).await }
     }
 
-    /// Leaves the file without uncommitted changes, even if it fails.
+    /// Sends the uncommitted changes to the cluster. If that fails, they are removed from `state` all the same, and
+    /// saved for manual recovery.
     pub(super) async fn write_back(&self, state: &mut OpenInodeState) -> Result<()> {
         if state.dirty.is_none() {
             return Ok(());
@@ -95,7 +100,8 @@ impl Volume {
         Ok(inode)
     }
 
-    /// Repeats a step once if early uploads may have taken its quota. A step that is refused must have changed nothing.
+    /// Runs `step`. If it exceeds the quota while early uploads are using some of it, stops those uploads and runs
+    /// `step` once more. A step that is refused must have changed nothing.
     async fn with_quota<T, F: Future<Output = Result<T>>>(&self, mut step: impl FnMut() -> F) -> Result<T> {
         let result = step().await;
         if result.as_ref().err() == Some(&Errno::EDQUOT) && self.uploader.stop_early_uploads().await {
@@ -104,8 +110,8 @@ impl Volume {
         result
     }
 
-    /// `None` if the changes have to be sent directly: they fit into one patch, or other writers were faster every
-    /// time.
+    /// Commits the changes through a draft. Returns `None` if they have to be sent directly, because they fit into one
+    /// patch or because every attempt conflicted with another writer.
     async fn send_through_draft(
         &self,
         state: &OpenInodeState,
@@ -195,7 +201,8 @@ impl Volume {
         Ok((dirty.body(edit)?, memory))
     }
 
-    /// Commits a change of size separately, so that a refusal loses nothing.
+    /// Commits the pending changes, and then the change of size in a request of its own, so that no written data is
+    /// lost if the new size is refused.
     pub(super) async fn resize_now(&self, state: &mut OpenInodeState, edit: EditParams, writer: u64) -> Result<()> {
         self.write_back(state).await?;
         if let Some(draft) = state.draft {
@@ -249,7 +256,8 @@ fn conditional_patch(state: &OpenInodeState, edit: EditParams, writer: u64) -> P
     PatchParams { edit, writer, origin: Some(state.base.origin), lease: state.lease(), ..PatchParams::default() }
 }
 
-/// The versions that a change builds on, and that a rollback must not have lost. A rewrite from the start needs none.
+/// Returns the versions that a change builds on. The cluster refuses the change if a rollback may have lost one of
+/// them. A change that truncates the file to zero builds on none.
 fn base_versions(state: &OpenInodeState, truncate: Option<u64>) -> Vec<u64> {
     if truncate == Some(0) {
         return Vec::new();

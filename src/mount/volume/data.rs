@@ -65,7 +65,8 @@ impl Volume {
         let length = range.end - range.start;
         let FetchedRange { bytes, is_exact } = self.blocks.read(content, size, range, sequential_bytes).await?;
         if !is_exact {
-            // A reader sees another client's patches, as on a local disk, but never the bytes of a replacement.
+            // Another client has changed the file. Writes in place may be visible, as on a local disk. If the whole
+            // file was replaced, `fetch` fails with `ESTALE`, so the new file's bytes are never returned.
             self.fetch(ino).await?;
         } else if bytes.len() as u64 != length {
             return Err(Errno::EIO);
@@ -113,8 +114,9 @@ impl Volume {
         }
         let ino = state.ino;
         drop(state);
-        // Not every kernel drops the last page, whose padding would then be read in place of the appended bytes. A
-        // write through the page cache updates that page, and keeps it locked until the reply.
+        // After a direct append, some kernels keep the file's last page cached, and reads would return its padding
+        // instead of the appended bytes. Invalidate that page, but only for direct I/O: a write through the page cache
+        // updates the page itself, and keeps it locked until this request is answered.
         if descriptor.is_direct {
             self.invalidator.invalidate([KernelCacheItem::Tail { ino, offset }]).await.ok();
         }
@@ -130,7 +132,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Reserves no space: every write is stored in a new place.
+    /// Implements `fallocate`. It reserves no space, because the cluster stores every write in a new place.
     pub(crate) async fn allocate(&self, call: &FuseCall, handle: u64, range: Range<u64>, mode: i32) -> Result<()> {
         let descriptor = self.descriptor(handle)?;
         let state = &mut *descriptor.file.state.write().await;

@@ -72,7 +72,8 @@ impl Volume {
         Ok((entry, self.release_on_error(opened, call.check()).await?))
     }
 
-    /// The kernel does not release a descriptor that it never received.
+    /// Releases the new descriptor if `outcome` is an error, because the kernel does not release a descriptor that it
+    /// never received.
     async fn release_on_error(&self, opened: OpenReply, outcome: Result<()>) -> Result<OpenReply> {
         if outcome.is_err() {
             self.release(opened.handle).await.ok();
@@ -141,7 +142,8 @@ impl Volume {
     pub(crate) async fn release(&self, handle: u64) -> Result<()> {
         let descriptor = self.descriptors.lock().remove(&handle).ok_or(Errno::EBADF)?;
         let state = &mut *descriptor.file.state.write().await;
-        // A later descriptor may already have begun its own changes, which are not ready to be seen.
+        // Commit only if this descriptor made the last change. A descriptor that was opened later may have unfinished
+        // changes, which other clients should not see yet.
         let wrote_last = state.dirty.as_ref().is_some_and(|dirty| Some(dirty.writer) == descriptor.writer);
         let mut result = if wrote_last { self.commit(state).await } else { Ok(()) };
         let owners: Vec<_> =

@@ -52,7 +52,8 @@ impl Volume {
         }
     }
 
-    /// The cursor is no longer valid, so the cluster may have been rolled back.
+    /// Discards cached state and refetches the attributes of all open files. It runs when the feed's cursor has become
+    /// invalid, because the cluster may have been rolled back.
     async fn resync(&self) {
         self.inodes().begin_epoch();
         for ino in self.open_inodes() {
@@ -70,7 +71,8 @@ impl Volume {
         self.invalidator.invalidate(self.open_inodes().into_iter().map(KernelCacheItem::Pages)).await.ok();
     }
 
-    /// Covers a gap in the feed. Only the pages of open files do not expire by themselves.
+    /// Refreshes the attributes of all open files, because changes may have been missed while the mount had no cursor.
+    /// Their pages are the only cached state that does not expire by itself.
     async fn revalidate_open_files(&self) {
         for ino in self.open_inodes() {
             self.stat(ino).await.ok();

@@ -48,8 +48,9 @@ impl Volume {
         self.listings.lock().remove(&handle);
     }
 
-    /// The entries from `offset` on that fit into `capacity` bytes. They come from one page, because the kernel asks
-    /// again for those that did not fit into the caller's buffer.
+    /// Returns the entries from `offset` on that fit into `capacity` bytes. A reply never spans two pages of the
+    /// listing: the kernel asks again for entries that did not fit into the caller's buffer, so their page must still
+    /// be in memory.
     pub(crate) async fn list(
         &self,
         ino: u64,

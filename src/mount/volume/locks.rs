@@ -1,4 +1,6 @@
-//! `flock` and `fcntl` locks. The cluster decides; the local mirror saves requests, and serves unlinked files.
+//! `flock` and `fcntl` locks. The cluster grants them under the mount's lease, and releases them if that is not
+//! renewed. The mount mirrors its own locks in memory, which detects local conflicts without a request and is the only
+//! record of new locks on unlinked files.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -160,7 +162,8 @@ impl Volume {
         Ok(true)
     }
 
-    /// Replaces a lease that has ended unnoticed, unless this file was locked under it.
+    /// Requests the lock from the cluster. If the lease turns out to have ended, retries with a new one, unless this
+    /// file already had locks under the old lease.
     async fn acquire(&self, state: &mut OpenInodeState, lock: &mut RangeLockInfo) -> Result<Option<InodeInfo>> {
         for _ in 0..2 {
             lock.lease = self.lease.open(&self.remote).await?;

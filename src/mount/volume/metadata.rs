@@ -18,7 +18,7 @@ use crate::remote::{by_id, stale_if_missing};
 
 /// The free space and files that are shown without a quota.
 const UNLIMITED: (u64, u64) = (1 << 50, 1 << 31);
-/// `df` and `umount` must work during an outage.
+/// Timeout for fetching the usage. It is short, because `df` and `umount` must work during an outage.
 const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct StatfsUsage {
@@ -101,7 +101,7 @@ impl Volume {
     pub(crate) async fn stat(&self, ino: u64) -> Result<InodeReply> {
         let attributes = match self.committed(ino).await {
             Err(errno) if errno == Errno::ESTALE => {
-                // This mount may be renaming or unlinking the file.
+                // This mount may be renaming or unlinking the file. Wait until that has finished, and try again.
                 let _name_lock = self.name_locks[super::name_lock_index(self.dentry(ino)?)].read().await;
                 self.committed(ino).await?
             }
@@ -154,7 +154,8 @@ impl Volume {
         Ok(self.describe(ino, state.base))
     }
 
-    /// Times join a pending commit, which would otherwise overwrite them. Modes and owners are sent at once.
+    /// Changes the attributes of an open file. Timestamps are added to its pending commit, if any, which would
+    /// otherwise overwrite them. Modes and owners are sent at once.
     pub(super) async fn set_on_open_file(&self, state: &mut OpenInodeState, set: &PosixUpdate) -> Result<()> {
         if state.draft.is_some() {
             state.base.apply(set);

@@ -67,12 +67,14 @@ pub(crate) struct Volume {
     blocks: Arc<BlockReader>,
     lease: MountLease,
     inodes: Mutex<InodeTable>,
-    /// By inode number, with the number of descriptors.
+    /// The open files by inode number, each with its number of descriptors.
     files: Mutex<HashMap<u64, (Arc<OpenInode>, usize)>>,
     descriptors: Mutex<HashMap<u64, Arc<OpenDescriptor>>>,
     listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<listing::ReaddirState>>>>,
-    /// Striped locks, indexed by the hash of a name. They keep a file from being opened while it is unlinked or
-    /// replaced, so an open file always gets its draft. Each holds the time of the last unlink or rename that took it.
+    /// Striped locks, indexed by the hash of a name. Before an open file is unlinked or replaced, the mount creates a
+    /// draft, a private copy in the cluster, for its descriptors to use. These locks keep a file from being opened
+    /// during the unlink or rename, when it would get no such copy. Each holds the time of the last unlink or rename
+    /// that took it.
     name_locks: Vec<RwLock<Option<Instant>>>,
     uploader: PatchUploader,
     last_handle: AtomicU64,

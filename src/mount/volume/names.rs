@@ -58,7 +58,8 @@ impl Volume {
     /// Missing names are never cached, so that a file can be opened as soon as another client has created it.
     pub(crate) async fn lookup(&self, parent: u64, name: &OsStr) -> Result<InodeReply> {
         let child = self.child(parent, name)?;
-        // A response that a local rename overtakes would bring the old name back.
+        // Keep this mount from renaming the entry during the lookup. A response that arrived after the rename would put
+        // the old name back into the kernel's cache.
         let _name_lock = self.name_locks[name_lock_index(DentryKey::new(parent, &child.name))].read().await;
         Ok(self.register_entry(parent, &child.name, self.find(&child).await?))
     }
@@ -172,7 +173,8 @@ impl Volume {
         }
     }
 
-    /// Sends a request that unlinks or replaces `victim`. The open file then continues as a draft.
+    /// Sends a request that unlinks or replaces `victim`, an open file. Its descriptors then use a draft, a private
+    /// copy of the file in the cluster.
     async fn displace(
         &self,
         victim: Option<Arc<OpenInode>>,
@@ -189,8 +191,8 @@ impl Volume {
             draft => draft?,
         };
         let changed = request.await.inspect_err(|_| self.discard_draft(draft.id))?;
-        // Another client may have moved the victim since it was looked up. It then still has a name, and needs its
-        // commits.
+        // Another client may have moved the victim since it was looked up. The file then still exists, so its changes
+        // must be committed to it and not to a draft.
         if changed.inode.file_id != file_id
             && self.remote.call(|it| async move { it.inode(&by_id(file_id)).await }).await.err() != Some(Errno::ENOENT)
         {

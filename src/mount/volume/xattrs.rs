@@ -13,7 +13,8 @@ use crate::remote::{by_id, stale_if_missing};
 
 const PREFIX: &str = "xattr:";
 
-/// ACLs, capabilities and security labels are refused: anybody who may write a file may set its properties.
+/// Returns the name of the property that stores an extended attribute. ACLs, capabilities and security labels are
+/// refused, because anybody who may write a file may set its properties, and could forge them.
 pub(crate) fn property_name(name: &OsStr) -> Result<String> {
     let name = name.to_str().ok_or(Errno::EILSEQ)?;
     match name.split_once('.') {

@@ -94,7 +94,8 @@ impl Md5Hasher {
         self.update_with(bytes, |_| {}, |_| {});
     }
 
-    /// Also passes every byte, in order, to `first` and to `second`, each after half of the work on a block.
+    /// Hashes `bytes`, and also passes all of them, in order, to both callbacks. `first` gets each block halfway
+    /// through its MD5 rounds, and `second` after them.
     #[inline(always)]
     pub(super) fn update_with(&mut self, bytes: &[u8], mut first: impl FnMut(&[u8]), mut second: impl FnMut(&[u8])) {
         let buffered = self.buffered();
@@ -140,7 +141,8 @@ impl Default for Md5Hasher {
 
 #[inline(always)]
 fn compress(state: [u32; 4], block: &[u8; BLOCK], halfway: impl FnOnce()) -> [u32; 4] {
-    // The compiler adds a known constant last, which lengthens the chain of dependent instructions by a tenth.
+    // Hide the constants from the compiler. It would otherwise add each one last, which lengthens the chain of
+    // dependent instructions by a tenth.
     let sines = black_box(&SINES);
     let words = block.as_chunks::<4>().0;
     let words = std::array::from_fn(|at| u32::from_le_bytes(words[at]));

@@ -57,7 +57,8 @@ pub trait SimulatedHost: Send + Sync + 'static {
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn SimulatedHost>>> = const { RefCell::new(None) };
-    /// The task that finished last. If nobody awaits it, tokio drops its result after the last poll.
+    /// The task that finished last, and its simulated process. If nobody awaits a task, tokio drops its result after
+    /// the last poll, and that destructor must still find the process.
     static FINISHED: RefCell<Option<(Id, Arc<dyn SimulatedHost>)>> = const { RefCell::new(None) };
 }
 

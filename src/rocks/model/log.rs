@@ -1,7 +1,8 @@
 //! The format of the write-ahead log: a header, then one record for each batch.
 //!
-//! A record is a checksum, a length and a payload. The header is a record whose payload is a length of the log that is
-//! known to be durable. An invalid record after that length is a torn tail; one before it is damage.
+//! A record is a checksum, a length and a payload. The header is a record whose payload says how many bytes of the log
+//! are known to be durable. An invalid record beyond that point is an interrupted write and is ignored; one before it
+//! is damage.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -48,7 +49,8 @@ pub(super) fn replay(mut log: Bytes) -> io::Result<ModelSnapshot> {
     if ((length - log.len()) as u64) < durable_length { Err(damaged()) } else { Ok(rows) }
 }
 
-/// The log without some of the records that were appended to its compacted form.
+/// Returns the log without the batches that `pick` selects. The first batch, which holds the rows from when the
+/// database was opened, is always kept and is not counted.
 pub(super) fn without(mut log: Bytes, pick: impl FnOnce(usize) -> Range<usize>) -> Vec<u8> {
     let mut payloads: Vec<Bytes> = std::iter::from_fn(|| next_payload(&mut log)).skip(1).collect();
     let lost = pick(payloads.len().saturating_sub(1));

@@ -1,4 +1,5 @@
-//! The simulator's stand-in for RocksDB, which has threads and files of its own.
+//! The simulator's stand-in for RocksDB. The real RocksDB cannot be simulated, because it uses its own threads and file
+//! I/O.
 //!
 //! A [`SimulatedDb`] keeps its rows in memory and its write-ahead log in a file of [`ringmaster_platform::fs`], so the
 //! faults of the simulated disk affect it. It promises only what RocksDB does: after a power cut it has a prefix of the

@@ -100,7 +100,7 @@ impl ClientActor {
         if self.random.u32(..4) == 0 { self.folder() } else { self.existing_file() }
     }
 
-    /// Usually with the token of a lock that the user has or had there, and sometimes with the last `ModelETag` seen.
+    /// Usually with the token of a lock that the user has or had there, and sometimes with the last `ETag` seen.
     fn target(&mut self, path: ModelPath) -> ModelTarget {
         let (user, is_conditional) = (self.user, self.tends_to(|mix| mix.conditional));
         self.with_tree(|tree, random| {

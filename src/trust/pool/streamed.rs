@@ -30,7 +30,8 @@ impl PooledResponseBody {
     }
 
     fn release(&mut self) {
-        // After an early response, the connection is still sending the request and is not ready.
+        // If the server responded before it had read the whole request, the connection is still sending and cannot be
+        // reused.
         if let Some(mut connection) = self.connection.take()
             && connection.is_ready()
         {
@@ -52,7 +53,7 @@ impl Body for PooledResponseBody {
             }
             frame = Pin::new(&mut self.body).poll_frame(cx);
         }
-        // A reader that knows the length does not ask again after the last byte.
+        // Release the connection with the last byte, because a reader that knows the length does not poll again.
         if matches!(frame, Poll::Ready(None)) || self.body.is_end_stream() {
             self.release();
         }

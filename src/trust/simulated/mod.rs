@@ -39,7 +39,8 @@ impl SimulatedCaller {
         Self { credentials: credentials.clone(), expected }
     }
 
-    /// The route name that its ClientHello would carry.
+    /// The name by which a real ClientHello would select one of the file servers that share a port. `None` unless the
+    /// caller expects a file server.
     pub fn route_name(&self) -> Option<Vec<u8>> {
         match self.expected {
             ExpectedPeer::Member(MemberIdentity::FileServer(uuid)) => Some(route_name(uuid)),
@@ -104,7 +105,8 @@ fn authority(uri: &Uri) -> io::Result<HeaderValue> {
 pub enum HandshakeRejection {
     /// The client rejects the server. It learns this from the response.
     ByClient(Box<Response<network::HostNetworkBody>>),
-    /// In TLS 1.3 the client has sent its request by then, and sees a broken connection.
+    /// The server rejects the client. In TLS 1.3 the client has already sent its request at that point, so it sees a
+    /// broken connection.
     ByServer,
 }
 

@@ -14,7 +14,8 @@ impl Schema {
     pub const FIRST: Self = Self(1);
     /// Adds safe mode, the quarantine of orphans, replica checks and `min_copies`.
     pub const SECOND: Self = Self(2);
-    /// Adds the rules of redundancy for machines and zones, write-offs, and id floors after a rollback.
+    /// Adds the redundancy rules for machines and zones, write-offs of lost data, and lower bounds for new ids, which
+    /// prevent their reuse after a rollback.
     pub const THIRD: Self = Self(3);
     /// The newest schema that this release supports.
     pub const NEWEST: Self = if cfg!(feature = "next-schema") { Self(4) } else { Self::THIRD };

@@ -83,7 +83,7 @@ impl RequestConditions {
     /// the `If-Unmodified-Since` date in seconds. `If-Modified-Since` and `If-Range` apply only to reads (RFC 9110,
     /// sections 13.1.3 and 13.1.5).
     pub(crate) fn expected(&self, unmodified_since: Option<u64>) -> Option<ExpectedEntry> {
-        // A tag that no file can have excludes nothing.
+        // A tag that is not in this server's format matches no file, so `If-None-Match` can ignore it.
         let excluded: Vec<ETag> = match &self.if_none_match {
             Some(ETagCondition::Any) if self.if_match.is_some() => return Some(ExpectedEntry::one_of([])),
             Some(ETagCondition::Any) => return Some(ExpectedEntry::Absent),

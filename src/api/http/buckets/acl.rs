@@ -10,7 +10,7 @@ use ringmaster_domain::UserId;
 use ringmaster_domain::iam::{CannedAcl, MAX_ACL_GRANTS};
 use ringmaster_domain::rows::{Acl, AclGrant, AclGrantee, AclPermission};
 
-/// Usernames have no colon, so these cannot be mistaken for one.
+/// The grantee names of S3's predefined groups. They cannot collide with usernames, which have no colon.
 const ALL_USERS: &str = "group:AllUsers";
 const AUTHENTICATED_USERS: &str = "group:AuthenticatedUsers";
 
@@ -21,7 +21,7 @@ struct GrantJson {
     permission: String,
 }
 
-/// `None` is the private ACL.
+/// Converts an ACL from JSON to its stored form. Returns `None` for the private ACL.
 pub(super) async fn row(caller: &Caller, owner: UserId, value: Value) -> ApiResult<Option<Acl>> {
     if let Some(name) = value.as_str() {
         let unknown = || {

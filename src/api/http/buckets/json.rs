@@ -1,4 +1,4 @@
-//! Reads the value of a setting.
+//! Parses the JSON value of a bucket setting.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -7,8 +7,8 @@ use ringmaster_directory::error::{ApiError, ApiResult};
 
 /// `None` for null.
 pub(super) fn parse<T: DeserializeOwned>(value: Value) -> ApiResult<Option<T>> {
-    // The error quotes the offending input, which may be long.
-    // Backticks mark commands in a message, and the web page leaves those out.
+    // Truncate the error, because it quotes the input, which may be long. Replace its backticks, because the web page
+    // treats text in backticks as a shell command and omits it.
     let invalid = |error: serde_json::Error| {
         format!("the value is not valid for this setting: {:.300}", error.to_string().replace('`', "\""))
     };

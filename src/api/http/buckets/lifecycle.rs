@@ -1,7 +1,7 @@
 //! Lifecycle rules in the JSON of `aws s3api put-bucket-lifecycle-configuration`, and their dry run.
 //!
-//! Unknown fields are refused, which covers transitions, and a misspelt filter that would widen a rule to the whole
-//! bucket.
+//! Unknown fields are refused. This rejects storage class transitions, which are not supported. It also rejects a
+//! misspelt filter, which would otherwise apply its rule to the whole bucket.
 
 use axum::Json as Body;
 use serde::de::IgnoredAny;

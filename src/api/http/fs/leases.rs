@@ -1,4 +1,4 @@
-//! Leases and advisory locks.
+//! Advisory byte-range locks, and the leases that a mount must renew to keep them.
 
 use axum::Json as Body;
 use axum::http::StatusCode;

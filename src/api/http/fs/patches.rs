@@ -1,5 +1,6 @@
-//! `/patch` and drafts. A patch is described by its query, and its body is raw bytes. The receiving node never
-//! redirects it.
+//! `/patch`, which changes some bytes of a file, and the routes for drafts: private copies of a file's content that can
+//! be patched and committed later. A patch is described by its query, and its body is raw bytes. The receiving node
+//! never redirects it.
 
 use axum::Json as ResponseBody;
 use axum::body::{Body, HttpBody};

@@ -1,5 +1,5 @@
-//! `/fs/read`: a range of a file's current version or of a draft. As with `pread`, a range past the end is short or
-//! empty.
+//! `/fs/read`: reads a range of a file's current version, or of a draft (a client's private copy of a file). As with
+//! `pread`, a range past the end is short or empty.
 
 use axum::body::Body;
 use axum::http::header;

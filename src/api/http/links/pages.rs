@@ -79,7 +79,7 @@ pub(super) fn access_form(stat: &Stat, sender: &str, terms: &LinkTerms, visitor:
         let left = limit.saturating_sub(terms.downloaded);
         format!("<p class=\"about\">Downloads left: {left} of {limit}. Choosing {label} uses one.</p>")
     } else {
-        // Nothing is used up, so the visitor may look before downloading.
+        // The link has no download limit, so show the file's page after the form instead of starting the download.
         fields.push_str("<input type=\"hidden\" name=\"then\" value=\"page\">");
         String::new()
     };

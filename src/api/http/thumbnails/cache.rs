@@ -10,7 +10,7 @@ use ringmaster_domain::response::ContentStat;
 /// The memory of an entry apart from its image, rounded up.
 const OVERHEAD_BYTES: usize = 256;
 
-/// Identifies the bytes of a source.
+/// Identifies the content of the image from which a thumbnail is made.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ThumbnailKey {
     /// Includes the owner, so that the response time does not reveal whether another user has the same image.

@@ -117,7 +117,7 @@ fn encode(image: DynamicImage) -> ThumbnailResult {
         image.write_with_encoder(PngEncoder::new(&mut bytes))?;
         "image/png"
     };
-    // The cache counts the length, not the capacity.
+    // Drop the vector's spare capacity, because the cache accounts only for its length.
     Ok(Thumbnail { media_type, bytes: bytes.into_boxed_slice().into() })
 }
 

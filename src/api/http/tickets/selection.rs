@@ -93,7 +93,8 @@ impl ZipSourceEntry {
 
 /// Encodes which of `ids` are `selected`. Both have one item per entry of the directory, in the order of the ids.
 fn encode(ids: &[FileId], selected: &[bool]) -> String {
-    // The first run is an unselected one. It has one extra item, because the code has no zero.
+    // The first run is always an unselected one, and could be empty. It gets one extra item, because Elias gamma code
+    // cannot represent zero.
     let flags: Vec<bool> = [false].into_iter().chain(selected.iter().copied()).collect();
     let mut bits = Vec::new();
     for run in flags.chunk_by(PartialEq::eq).map(<[bool]>::len) {

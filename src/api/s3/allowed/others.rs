@@ -48,7 +48,7 @@ const ENCRYPTION: NamePatterns =
 const NEW_OBJECT: NamePatterns =
     &["x-amz-write-offset-bytes", "x-amz-rename-source", "x-amz-object-lock-", "x-amz-grant-"];
 const SOURCE: NamePatterns = &["x-amz-copy-source-if-", "x-amz-copy-source-range"];
-/// MinIO's replication states the date, the ETag and the kind of a version.
+/// The headers with which MinIO's replication sets the date, the ETag and the kind of a version.
 const REPLICATION: NamePatterns = &["x-minio-source-"];
 
 pub(super) fn is_listed(lists: &[NamePatterns], name: &str) -> bool {
@@ -62,7 +62,8 @@ fn effects(operation: &str) -> &'static [NamePatterns] {
         "PutObject" => &[CONDITIONS, ENCRYPTION, NEW_OBJECT, REPLICATION, &["content-range"]],
         "CopyObject" => &[CONDITIONS, ENCRYPTION, NEW_OBJECT, REPLICATION, SOURCE],
         "CreateMultipartUpload" => &[CONDITIONS, ENCRYPTION, NEW_OBJECT, REPLICATION],
-        // These three leave the object alone, so a condition can only repeat that of the upload.
+        // These three operations do not change the object. A conditional header on them can only repeat the upload's
+        // condition, so it is ignored.
         "UploadPart" => &[ENCRYPTION, &["content-range"]],
         "UploadPartCopy" => &[ENCRYPTION, SOURCE],
         "AbortMultipartUpload" => &[],
@@ -129,8 +130,9 @@ pub(super) fn selects_operation(operation: &str, name: &str, value: &str) -> boo
     is_listed(&[minio_parameters], name) || (value.is_empty() && SUB_RESOURCES.contains(&name))
 }
 
-/// Whether a parameter that a write does not have may mean another operation, target or option. Any word without a
-/// value counts, because it may be a new sub-resource, and ignoring it would overwrite or delete the object.
+/// Whether a query parameter that a write operation does not support might select another operation, target or option.
+/// Any word without a value counts, because it may be a new sub-resource, and ignoring it would overwrite or delete the
+/// object.
 pub(super) fn may_redirect_write(operation: &str, name: &str, value: &str) -> bool {
     let lower = name.to_ascii_lowercase();
     // Amazon leaves the other names that start with `x-` to applications.

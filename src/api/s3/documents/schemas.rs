@@ -11,7 +11,7 @@ pub(super) enum ElementContent {
     Elements(&'static [ElementSchema]),
     /// A feature of Amazon or MinIO. It is refused unless the element is empty or turns it off.
     Unimplemented,
-    /// A part of a response that clients send back.
+    /// An element that belongs to responses, but that clients send back in requests. It is dropped.
     Ignored,
 }
 
@@ -94,7 +94,7 @@ const PUBLIC_ACCESS_BLOCK: &[ElementSchema] = &[
 const VERSIONING: &[ElementSchema] = &[
     ("ExcludeFolders", Unimplemented),
     ("ExcludedPrefixes", Unimplemented),
-    // The spelling of MinIO's SDK for Python.
+    // MinIO's SDK for Python sends `MFADelete` instead of `MfaDelete`.
     ("MFADelete", Unimplemented),
     ("MfaDelete", Text),
     ("Status", Text),

@@ -19,7 +19,8 @@ use crate::s3::body::BodyVerification;
 /// The total size of the names and values before the file, as at Amazon.
 const MAX_FIELD_BYTES: usize = 20 << 10;
 const MAX_FIELDS: usize = 100;
-/// Outside the file, the parser gets the body in pieces of this size. It takes one more with every step.
+/// Outside the file field, the body is fed to the parser in pieces of this size. The parser reads one more piece each
+/// time it is polled.
 const PIECE_BYTES: usize = 1 << 10;
 /// Maximum bytes that the parser may read outside the file: the fields with their part headers, and three pieces of
 /// read-ahead for each.
@@ -116,7 +117,8 @@ fn is_file(field: &Field<'_>) -> bool {
     field.name().is_some_and(|name| name.eq_ignore_ascii_case("file"))
 }
 
-/// The parser does not decode a part, so its bytes would be used as they were encoded.
+/// Refuses a part with a `Content-Transfer-Encoding`. The parser does not decode it, so the encoded bytes would be used
+/// as its value.
 fn check_coding(field: &Field<'_>) -> S3Result<()> {
     let is_plain =
         |coding: &[u8]| ["binary", "8bit", "7bit"].iter().any(|it| it.as_bytes().eq_ignore_ascii_case(coding));

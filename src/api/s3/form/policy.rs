@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::parts::PostFormFields;
 
-/// Fields that need no condition. A checksum cannot change what is stored, only prevent it.
+/// Form fields that are allowed without a condition in the policy. This includes checksums, which can make an upload
+/// fail but cannot change what is stored.
 const EXEMPT_FIELDS: [&str; 4] = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"];
 const EXEMPT_PREFIXES: [&str; 2] = ["x-ignore-", "x-amz-checksum-"];
 

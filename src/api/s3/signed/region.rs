@@ -18,7 +18,8 @@ use super::{
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
 
-/// Signs a request that has passed [`super::signer`] again for `us-east-1`, if s3s would refuse its region.
+/// If s3s would refuse the request's region, verifies the signature and replaces it with one for `us-east-1`. The
+/// request must have passed [`super::signer`].
 ///
 /// # Errors
 /// When the signature is wrong, or when the chunks of the body are signed for that region too.

@@ -1,7 +1,8 @@
-//! Bodies of requests without a version 4 signature that still use its payload hash or its `aws-chunked` framing.
+//! Handles requests that have no version 4 signature, but whose bodies use version 4's payload hash or `aws-chunked`
+//! framing.
 //!
-//! s3s verifies and decodes those only behind such a signature. So the body goes through s3s in a request of its own,
-//! which is signed here and authorizes nothing.
+//! The s3s library verifies and decodes such a body only if the request has a version 4 signature. So the body goes
+//! through s3s in a separate *carrier* request, which is signed here with a dummy key and authorizes nothing.
 
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, HOST};
 use http::request::Parts;
@@ -22,7 +23,8 @@ const DECODED_LENGTH: &str = "x-amz-decoded-content-length";
 /// # Errors
 /// When the chunks have signatures, which nothing could verify.
 pub(in crate::s3) fn carrier(headers: &mut HeaderMap, wall_ms: u64) -> S3Result<Option<Parts>> {
-    // botocore leaves it to its version 4 signer to name the framing.
+    // botocore sets `x-amz-content-sha256` only when it signs with version 4, so infer the framing from the other
+    // headers.
     if headers.contains_key(TRAILER) && headers.contains_key(DECODED_LENGTH) {
         headers.entry(CONTENT_SHA256).or_insert(HeaderValue::from_static("STREAMING-UNSIGNED-PAYLOAD-TRAILER"));
     }

@@ -168,7 +168,7 @@ fn check_date(headers: &HeaderMap, now_ms: u64) -> S3Result<()> {
     Ok(())
 }
 
-/// The canonical value of a header. All its lines count, so that none can be added.
+/// The canonical value of a header. All its occurrences are joined, so that adding one invalidates the signature.
 fn value(headers: &HeaderMap, name: &str) -> Vec<u8> {
     headers.get_all(name).iter().map(|line| line.as_bytes().trim_ascii()).collect::<Vec<_>>().join(&b',')
 }
@@ -177,7 +177,8 @@ fn value(headers: &HeaderMap, name: &str) -> Vec<u8> {
 fn amz_headers(headers: &HeaderMap, query: &QueryPairs<'_>) -> Vec<u8> {
     let in_query = query.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.as_bytes().to_vec()));
     let sent = headers.keys().map(|name| (name.as_str().to_owned(), value(headers, name.as_str())));
-    // A line feed in a parameter could stand in for the lines after it, whose headers would then be missing.
+    // Skip values with a line feed. Such a parameter could imitate the following lines of the signed text, so that
+    // their headers could be removed without invalidating the signature.
     let is_line = |(name, value): &(String, Vec<u8>)| name.starts_with(AMZ_PREFIX) && !value.contains(&b'\n');
     let lines: BTreeMap<String, Vec<u8>> = in_query.chain(sent).filter(is_line).collect();
     lines.iter().flat_map(|(name, value)| [name.as_bytes(), b":", value, b"\n"].concat()).collect()
@@ -188,7 +189,8 @@ fn sub_resources(query: &QueryPairs<'_>) -> S3Result<String> {
     signed.sort_by(|one, other| one.0.cmp(&other.0));
     let mut text = String::new();
     for (name, value) in signed {
-        // Values are signed decoded, so one of them could swallow the parameter after it, such as `versionId`.
+        // Values are signed in decoded form. An encoded `&` could therefore hide the next parameter, such as
+        // `versionId`, inside this value without changing the signature.
         if value.split('&').skip(1).any(|pair| SUB_RESOURCES.contains(&pair.split('=').next().unwrap_or(pair))) {
             return Err(s3_error!(InvalidArgument, "the value of {name} is ambiguous: use Signature Version 4"));
         }
@@ -198,7 +200,8 @@ fn sub_resources(query: &QueryPairs<'_>) -> S3Result<String> {
     Ok(text)
 }
 
-/// The paths that a client may have signed. botocore signs a bucket with a slash that it does not send.
+/// The paths that a client may have signed. botocore signs a bucket's path with a trailing slash, but sends it without
+/// one.
 fn paths(path: &str, target: &S3UrlTarget) -> Vec<String> {
     match &target.bucket {
         Some(bucket) if target.is_in_host => vec![format!("/{bucket}{path}")],

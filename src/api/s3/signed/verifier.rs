@@ -61,7 +61,8 @@ impl S3SigningKey {
         Self { access_key: access_key.to_owned(), secret: SecretKey::from(secret) }
     }
 
-    /// A key that belongs to no user.
+    /// A dummy key that belongs to no user, for requests that must pass through s3s without a client's version 4
+    /// signature.
     pub(in crate::s3) fn carrier() -> Self {
         Self::new(CARRIER_KEY, CARRIER_KEY)
     }
@@ -70,7 +71,8 @@ impl S3SigningKey {
 #[async_trait::async_trait]
 impl S3Auth for S3SigningKey {
     async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        // The key was found by the same header, so the two differ only if s3s reads it differently.
+        // `self.access_key` was parsed from the same request, so the two differ only if s3s parses the request
+        // differently.
         if access_key == self.access_key { Ok(self.secret.clone()) } else { Err(s3s::s3_error!(InvalidAccessKeyId)) }
     }
 }

@@ -144,7 +144,8 @@ pub(super) async fn show(session: &CliSession, bucket: &RemoteArg) -> Result<(),
     Ok(())
 }
 
-/// Prints a document in the form that its command reads, so that it can be saved, edited and set again.
+/// Prints one setting. A JSON document is printed in the form that its command reads, so that it can be saved, edited
+/// and set again.
 pub(super) async fn show_one(
     session: &CliSession,
     bucket: &RemoteArg,

@@ -35,7 +35,8 @@ pub(super) async fn check(servers: &ConfiguredServers, ca_file: Option<&Path>, r
         sockets.push(("metrics.listen", config.metrics_listen()));
         ports(&format!("directory node {}", config.node.id), node.is_running, &sockets, &mut taken, report);
         certificate(node, ca_file, report);
-        // The same reserves as in the servers, whose crates the client-only build lacks.
+        // The formulas for the reserved disk space are copied from the servers, because a client-only build lacks their
+        // crates.
         let reserve = |total: u64| config.storage.reserve.unwrap_or_else(|| (total / 20).clamp(GIB, 16 * GIB));
         if disk(&config.node.data_dir, reserve, "free space on that disk, or lower storage.reserve", report) {
             sync(&config.node.data_dir, config.raft.election_min, report).await;
@@ -126,7 +127,8 @@ fn nearest_existing(folder: &Path) -> &Path {
     folder.ancestors().find(|path| path.exists()).unwrap_or_else(|| Path::new("."))
 }
 
-/// Checks the disk of a data directory against the `reserve` for its size. Returns whether the directory is writable.
+/// Checks the free space of a data directory. `reserve` maps the disk's total size to the number of bytes that must
+/// stay free. Returns whether the directory is writable.
 fn disk(folder: &Path, reserve: impl Fn(u64) -> u64, fix: &str, report: &mut DoctorReport) -> bool {
     let (shown, existing) = (folder.display(), nearest_existing(folder));
     let writable = if existing.is_dir() {

@@ -45,7 +45,7 @@ pub(super) async fn run(args: DoctorArgs, session: &CliSession) -> Result<(), Cl
     let servers = ConfiguredServers::load(args.folder.as_deref(), &args.config, &mut report);
     let ca_file = session.given_ca_file()?;
     machine::check(&servers, ca_file.as_deref(), &mut report).await;
-    // An invalid configuration does not say which cluster is meant.
+    // Skip the network checks if all given configurations are invalid, because the cluster to check is then unknown.
     if !servers.is_empty() || report.verdict() != DoctorVerdict::Failed {
         network::check(&servers, session, &mut report).await;
     }

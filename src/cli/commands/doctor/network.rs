@@ -117,7 +117,8 @@ pub(super) async fn check(servers: &ConfiguredServers, session: &CliSession, rep
     }
 }
 
-/// The URLs of this machine's stopped servers, which the check of the ports has covered.
+/// The URLs of this machine's stopped servers. They are not probed, because the port check has already reported on
+/// them.
 fn stopped_urls(servers: &ConfiguredServers) -> Vec<String> {
     let nodes = servers.nodes.iter().filter(|node| !node.is_running).map(|node| &node.config.node);
     let file_servers = servers.file_servers.iter().filter(|server| !server.is_running);
@@ -261,7 +262,8 @@ fn check_nodes(cluster: &ClusterResponse, election_min: Option<Duration>, report
         let Some(median) = node.sync_ms.map(Duration::from_millis) else { continue };
         match election_min {
             Some(election_min) => report.sync(&format!("on node {id}"), median, election_min),
-            // The operator may have raised the timeout already.
+            // Only warn: the node's configuration is not available here, and may already have a longer election
+            // timeout.
             None if median > DEFAULT_ELECTION_MIN * 2 / 5 => report.warning(
                 DoctorCheck::Sync,
                 format!("a sync on node {id} takes {} ms, too long for the default timeouts", median.as_millis()),
@@ -348,7 +350,7 @@ impl ReachabilityProber {
         report
     }
 
-    /// Also checks the node's certificate and clock.
+    /// Probes a node's client port, and checks the node's certificate and clock.
     async fn client_port(&self, target: &DoctorTarget, report: &mut DoctorReport) -> Result<(), String> {
         let (url, clock) = (&target.url, SharedClock::system());
         let response = match self.http.get(format!("{url}/healthz")).send().await {

@@ -143,8 +143,8 @@ impl FileDownload<'_> {
         Ok(content)
     }
 
-    /// Requests the identity of the file's content. Returns `None` on a refusal, because the download's response
-    /// explains it better.
+    /// Requests the identity of the file's content. Returns `None` if the node refuses, so that the download itself is
+    /// attempted and reports a more detailed error.
     async fn fetch_identity(&self) -> Result<Option<ContentIdentity>, CliError> {
         let head = if self.version.is_some() {
             let first_byte = ReadOptions { to: Some(1), version: self.version, ..ReadOptions::default() };

@@ -1,4 +1,5 @@
-//! Decides which local entry each remote name of a directory goes to, so that two never share one.
+//! Maps the names in a remote directory to local paths. Two remote entries never get the same local entry, even if the
+//! local file system ignores case or Unicode normalization.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -41,7 +42,7 @@ impl DownloadFolder {
     /// The slot for the entry `name` of the remote directory `parent`.
     ///
     /// # Errors
-    /// When the disk takes `name` for an entry that belongs to another remote name.
+    /// When the local file system resolves `name` to an entry that belongs to another remote name.
     pub(super) async fn slot(
         &mut self,
         directory: &DirectoryClient,

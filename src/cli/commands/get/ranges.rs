@@ -1,9 +1,10 @@
-//! Downloads a large file as several ranges at once, each written to its place in the partial file.
+//! Downloads a large file in several streams. The file is divided into segments of `SEGMENT_BYTES`, and each is written
+//! at its offset in the partial file, which holds the unfinished download.
 //!
-//! The partial file has holes, and nothing else records the progress. Two rules let a later run find it, even after a
-//! kill: a segment starts only when the one [`STREAMS`] before it and all earlier ones are complete, and each segment
-//! is written from its start to its end. So only the last segments can lack bytes, and each is valid up to its last
-//! byte that is not zero.
+//! The partial file has holes, and nothing else records the progress. Two rules let a later run work out the progress,
+//! even after a kill: segment `n` starts only when all segments up to `n - STREAMS` are complete, and each segment is
+//! written from its start to its end. So only the last `STREAMS` segments in the partial file can lack bytes, and each
+//! is valid up to its last byte that is not zero.
 //!
 //! A node keeps a deleted or replaced file only for requests that are already open. So a paused request for the whole
 //! rest of the file is held in reserve, and completes the download if a later segment is refused.
@@ -85,8 +86,9 @@ pub(super) async fn fetch_all<E, F: Future<Output = Result<(), E>>>(
     let Some(size) = missing.last().map(|range| range.end).filter(|_| missing.len() > STREAMS) else {
         return fetch_segments(missing, complete, |range| fetch(range, None)).await;
     };
-    // A reserve request starts at the end of the complete prefix, so its first bytes continue a segment. Returns `None`
-    // if it has already read the rest of the file.
+    // A reserve request starts where the complete segments end, so it too writes each segment from start to end. It is
+    // paused once its first bytes arrive. The closure returns `None` if the request has already read the rest of the
+    // file.
     let open_reserve = async || {
         let (from, started) = (*complete.borrow(), Arc::new(Notify::new()));
         let mut reading = Box::pin(fetch(from..size, Some(started.clone())));
@@ -136,7 +138,8 @@ async fn fetch_segments<E, F: Future<Output = Result<(), E>>>(
     Ok(())
 }
 
-/// The SHA-256 of the file's `size` bytes. It follows the download, and so reads from the page cache.
+/// Computes the SHA-256 of the file's `size` bytes. Each part is hashed as soon as `complete` reports it as downloaded,
+/// while it is still in the page cache.
 pub(super) async fn digest(file: &Arc<File>, size: u64, mut complete: watch::Receiver<u64>) -> io::Result<String> {
     let (mut hasher, mut offset) = (Sha256Hasher::new(), 0);
     while offset < size {

@@ -19,7 +19,7 @@ use ringmaster_domain::{BlobId, ContentId, ExtentAt};
 use ringmaster_protocol::lost::{ExtentName, LostExtentInfo};
 use ringmaster_protocol::parse_sha256;
 
-/// Extents that one pass over the backup's indexes looks for: about 100 MB of memory.
+/// Number of lost extents to search for in one pass over the backup's indexes. They take about 100 MB of memory.
 const SEARCH_BATCH_EXTENTS: usize = 200_000;
 /// Maximum number of damaged backup files to list. The rest are only counted.
 const MAX_SHOWN: u64 = 100;
@@ -51,7 +51,7 @@ struct RefillReport {
 
 pub(super) async fn run(args: RefillArgs, directory: &DirectoryClient, session: &CliSession) -> Result<(), CliError> {
     let (folder, dir) = (Arc::new(BackupFolder::open(&args.dir)?), args.dir.display());
-    // A damaged label does not matter, because all bytes are verified.
+    // Continue if `backup.json` is unreadable, because all data is verified by its checksum anyway.
     if folder.is_index_only().unwrap_or(false) {
         return Err(CliError::refused(format!("{dir} holds index-only backups, without file data"))
             .hint("nothing was changed: refill from a full backup"));
@@ -118,7 +118,7 @@ async fn refill(
     }
 }
 
-/// Advances `cursor`, which is `None` after the last batch.
+/// Fetches the next batch of lost extents and advances `cursor`, which is `None` after the last batch.
 async fn next_batch(directory: &DirectoryClient, cursor: &mut Option<String>) -> Result<Vec<WantedExtent>, CliError> {
     let mut wanted = Vec::new();
     loop {

@@ -9,7 +9,8 @@ use crate::table::{counted, human_size};
 use ringmaster_client::DirectoryClient;
 use ringmaster_protocol::lost::{ExtentName, MAX_WRITTEN_OFF};
 
-/// Maximum extents per run, about 400 MB. They are held in memory so that only the confirmed ones are written off.
+/// Maximum number of extents per run. Their list takes about 400 MB, and is held in memory so that only the extents
+/// which the user has confirmed are written off.
 const MAX_SELECTED: usize = 5_000_000;
 
 /// Mark data without a usable copy as lost, so that its file servers can be removed

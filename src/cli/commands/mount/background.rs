@@ -28,7 +28,7 @@ impl BackgroundMountOutcome {
         Self::Failed { exit_code: error.exit.code(), message }
     }
 
-    /// Returns whether the parent was still waiting.
+    /// Sends this outcome to the parent process. Returns whether the parent was still waiting.
     pub(super) fn report(&self) -> bool {
         writeln!(io::stdout(), "{}", serde_json::json!(self)).is_ok()
     }

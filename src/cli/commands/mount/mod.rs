@@ -98,7 +98,8 @@ impl MountArgs {
         if !urls.is_empty() {
             (global.urls, global.urls_named, global.urls_are_default) = (urls, true, false);
         }
-        // The file system repeats a call that has timed out until the outage timeout.
+        // The mount retries a timed-out call until the outage timeout has passed, so a single call must not take longer
+        // than that.
         global.timeout = global.timeout.min(self.outage_timeout);
     }
 }

@@ -105,7 +105,7 @@ async fn mount(args: &MountArgs, session: &CliSession) -> Result<MountedFileSyst
         read_only, allow_other, suid, dev, noexec, cache_size: cache_bytes, outage_timeout: timeout, ..
     } = *args;
     let (mount_point, cache_dir) = (absolute(&args.mount_point)?, make_cache_dir(args)?);
-    // A working directory keeps its file system busy.
+    // Leave the working directory, or this process would prevent its file system from being unmounted.
     std::env::set_current_dir("/").map_err(|error| CliError::local("cannot change to the directory /", &error))?;
     let options = MountOptions {
         remote,

@@ -8,7 +8,8 @@ use ringmaster_client::DirectoryClient;
 use ringmaster_protocol::api::{EntryInfo, EntryKindName};
 use ringmaster_protocol::problem::Code;
 
-// The second field is the list, because clap allows no options between the values of a list that is not last.
+// `to` collects all arguments after the first, because clap allows options between the values of a positional list only
+// if that list comes last.
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct MoveOperands {
     /// Source file or directory

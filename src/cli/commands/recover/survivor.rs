@@ -1,4 +1,5 @@
-//! Finds the survivor's folder and configuration, previews its recovery, and commits it.
+//! Finds the data directory and the configuration of a directory node that has survived the loss of the quorum.
+//! Previews its recovery and, with `--yes`, commits it.
 
 use std::fs;
 use std::path::{Path, PathBuf};

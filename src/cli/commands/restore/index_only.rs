@@ -50,7 +50,7 @@ struct InventoryComparison {
     compared_servers: usize,
     /// Number of files and old versions with an extent that is in no inventory.
     missing_files: u64,
-    /// The first `MAX_NAMED` missing files.
+    /// The first `MAX_LISTED_FAULTS` missing files.
     missing: Vec<BackupFileFault>,
     /// Number of copies that no file in the backup references.
     unnamed_copies: u64,
@@ -173,8 +173,8 @@ async fn restore(
     Ok(blocking(move || recovery.commit(generation, own, now)).await?.generation)
 }
 
-/// Checks that the node's secret decrypts the backup's data key. If only `old` does, returns the key rewrapped with the
-/// node's secret.
+/// Checks that the node's secret decrypts the backup's data key, which encrypts the secrets of access keys. If only the
+/// earlier secret `old` does, returns the data key re-encrypted with the node's secret.
 fn data_key(index: &BackupIndex, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Option<WrappedKey>, CliError> {
     let wrapped = query::data_key(index).map_err(anyhow::Error::from)?;
     let Some(wrapped) = wrapped.filter(|wrapped| unwrap(ring, wrapped).is_none()) else { return Ok(None) };
@@ -185,7 +185,8 @@ fn data_key(index: &BackupIndex, ring: &KeyRing, old: Option<&KeyRing>) -> Resul
     Ok(Some(wrap(ring.first(), &key, SharedClock::system().random())))
 }
 
-/// Reads the file servers' inventories as the restored node, which also moves them to its generation.
+/// Compares the index with each file server's list of copies. The requests carry the restored node's identity and new
+/// generation, so the file servers also adopt that generation.
 async fn compare(
     target: &IndexRestoreTarget<'_>,
     stamp: GenerationStamp,
@@ -208,7 +209,7 @@ async fn compare(
         }
         comparison.compared_servers = servers.len() - comparison.unreachable.len();
         if comparison.compared_servers == 0 {
-            // Nothing is known, so nothing is reported as missing.
+            // No file server could be read, so no file is reported as missing.
             return Ok(comparison);
         }
         presence.collect_absent("no copy was found", &mut absent);

@@ -1,4 +1,5 @@
-//! Re-encrypts a backup's access keys, whose secrets are sealed under the data key of the original cluster.
+//! Re-encrypts a backup's access keys for the new cluster. Their secrets are encrypted (sealed) with a cluster's data
+//! key, which is itself stored encrypted with the cluster secret.
 
 use std::fmt;
 

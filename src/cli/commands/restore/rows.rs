@@ -1,4 +1,5 @@
-//! Selects and orders the index rows that a restore sends, skipping rows whose data is damaged.
+//! Selects and orders the index rows that a restore sends, skipping rows whose data is damaged. A content is the stored
+//! data of a file version. A file that was patched (modified in place) has a tree of contents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,8 +26,8 @@ pub(super) struct RestoreExclusions {
     pub(super) contents: BTreeSet<ContentId>,
     /// Files of which every version is damaged.
     files: BTreeSet<FileId>,
-    /// Files in versioned buckets with a damaged current version and intact older ones, which go behind a delete
-    /// marker.
+    /// Files in versioned buckets whose current version is damaged, but which have intact older ones. A delete marker
+    /// replaces the damaged version.
     hidden: BTreeSet<FileId>,
     /// Files outside versioned buckets with a damaged current version, each with its newest intact version, which
     /// becomes current.
@@ -94,7 +95,8 @@ impl RestoreExclusions {
         Ok((faults.collect::<anyhow::Result<_>>()?, self.reverted.len() as u64))
     }
 
-    /// The row of a file that is restored at an older version. The id floor keeps the skipped numbers from recurring.
+    /// Returns the row of a file that is restored at an older version. The numbers of its skipped versions are not
+    /// reused, because the restored cluster issues only higher ones.
     fn reverted_row(&self, entry: &Entry) -> Option<Vec<u8>> {
         let (old, mut file) = (self.reverted.get(&entry.file_id)?, entry.file()?.clone());
         file.current = old.file.clone();

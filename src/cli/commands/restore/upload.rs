@@ -1,4 +1,5 @@
-//! Sends the rows and contents of a backup to the new cluster.
+//! Sends a backup to the new cluster: the rows of its index, and its contents, which are the stored data of file
+//! versions.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -34,7 +35,8 @@ pub(super) async fn missing(
     Ok(missing)
 }
 
-/// Sends the tree nodes, and all rows that are not contents. Returns the counts of both.
+/// Sends the tree nodes, which describe the layout of files that were modified in place, and then all rows that are not
+/// contents. Returns the counts of both.
 pub(super) async fn send_rows(
     directory: &DirectoryClient,
     index: &Arc<BackupIndex>,

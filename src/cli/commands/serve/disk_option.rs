@@ -43,7 +43,8 @@ pub(super) fn save(folder: &ServeFolder, args: &ServeArgs) -> Result<(), CliErro
     if new.is_empty() && !starts_sharing && !server.data_dirs.is_empty() {
         return Ok(());
     }
-    // A listed disk that is missing must not stop the start.
+    // Check the new disks only against the listed disks that are present, so that a missing disk does not prevent the
+    // start.
     let present = listed.iter().filter(|disk| matches!(uuid_of(disk), Ok(Some(_)))).cloned().collect();
     check(folder, present, &new, starts_sharing || server.allow_shared_file_system)?;
     listed.extend(new);

@@ -1,5 +1,5 @@
-//! `server.data_dirs`: what is checked before a disk is opened, where its join token comes from, and how the list is
-//! reread.
+//! Runs a file server with several disks (`server.data_dirs`). Checks each disk before it is opened, supplies its join
+//! token, and reloads the list of disks.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -136,7 +136,8 @@ impl DiskOpenHooks for ConfiguredDiskHooks {
         if folder == default_folder {
             MarkedDataDir::for_file_server(&self.config_file, folder).check_disk()?;
         }
-        // A token that replaces a key makes its disk trust this cluster instead of the one that it belongs to.
+        // Name the disk's UUID in the token only if the disk belongs to no other cluster. Such a token replaces the
+        // disk's key, and would make another cluster's disk trust this cluster.
         let owner = stamp_of(folder)?.and_then(|stamp| stamp.cluster_id);
         let is_own = owner.is_none() || owner == node.stamp().cluster_id;
         let uuid = uuid_of(folder)?.filter(|_| is_own);

@@ -124,7 +124,8 @@ fn ignore_existing<T>(created: Result<T, ClientError>) -> Result<(), ClientError
     created.map(drop).or_else(|error| if error.code() == Some(Code::AlreadyExists) { Ok(()) } else { Err(error) })
 }
 
-/// An empty variable counts as unset, because compose files pass those on.
+/// Reads a variable. An empty value counts as unset, because Docker Compose files pass unset variables on as empty
+/// ones.
 fn text(environment: &dyn Fn(&str) -> Option<OsString>, name: &str) -> Result<Option<String>, CliError> {
     let value = environment(name).filter(|value| !value.is_empty()).map(OsString::into_string);
     value.transpose().map_err(|_| CliError::usage(format!("{name} is not valid UTF-8")))

@@ -1,4 +1,5 @@
-//! Lets `directory` and `fileserver` record outside their data directory that they have used it.
+//! Lets the commands `directory` and `fileserver` record in a marker file, outside their data directory, that they have
+//! used that directory. If it is later found empty, as when its disk is not mounted, the server refuses to start.
 //!
 //! A marker belongs to one data directory and one node id, so that several servers can share a configuration file, and
 //! a replacement node with a new id starts. It goes to the first of several folders that is writable; all of them are
@@ -75,12 +76,14 @@ impl DataDirUseMarkers {
         }
     }
 
-    /// The markers that forbid a start, for a message; `None` unless the folder has been used and is empty now.
+    /// Returns the paths of the markers that forbid a start, joined for an error message. Returns `None` unless the
+    /// data directory has been used and is empty now.
     fn blocking_markers(&self) -> Option<String> {
         if self.own_entries.iter().any(|name| may_exist(&self.data_dir.join(name))) {
             return None;
         }
-        // A folder that cannot be searched cannot have been written either.
+        // `exists` treats an inaccessible folder as having no marker. That is safe, because this server could not have
+        // written one there either.
         let found: Vec<&PathBuf> = self.markers.iter().filter(|marker| marker.exists()).collect();
         // With a new join token, the operator confirms that the disk was replaced.
         let had_other_token =
@@ -173,7 +176,8 @@ fn write(marker: &Path, record: &UseMarkerRecord) -> std::io::Result<()> {
 mod tests {
     use super::*;
 
-    /// The configuration's folder does not exist, which makes it unwritable for root too.
+    /// Returns the markers of a test server. Its configuration folder does not exist, so that even root cannot write a
+    /// marker there.
     fn server(root: &Path, data_dir: &str, id: &str, token: Option<&str>) -> DataDirUseMarkers {
         let (data_dir, secret) = (root.join(data_dir), root.join("secret/cluster.secret"));
         DataDirUseMarkers {

@@ -27,7 +27,8 @@ const JOINING: &str = "joining";
 /// Marker file that exists until the server first listens on a network, which makes signups need an invitation. Folders
 /// of release 0.1 never have it, and so keep their signup mode.
 const LOCAL_ONLY: &str = "local-only";
-/// Ends the lines that `--at NAME` writes, so that a later `--at` can tell them from the user's.
+/// A comment appended to each configuration line that `--at NAME` writes, so that a later `--at` can distinguish these
+/// lines from the user's own.
 const FROM_AT: &str = " # set by --at";
 
 pub(super) struct ServeFolder(PathBuf);

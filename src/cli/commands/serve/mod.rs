@@ -102,7 +102,8 @@ pub(super) async fn file_server(args: ConfigArgs) -> Result<(), CliError> {
     serve(start_file_server(config, join_token).await.inspect(|_| first_use.mark()), hang_up).await
 }
 
-/// For `doctor`: fails if the node would refuse to start because its used data directory is empty.
+/// For `doctor`: fails if the node would refuse to start because its data directory has been used before and is empty
+/// now.
 pub(super) fn check_directory_data(path: &Path, config: &DirectoryConfig) -> Result<(), CliError> {
     mounts::MarkedDataDir::for_directory(path, &config.node.data_dir).check()?;
     DataDirUseMarkers::for_directory(path, config).check()

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use crate::error::CliError;
 use ringmaster_platform::local;
 
-/// Once this file exists in the folder of `serve`, earlier use is inferred only from the markers, so that moving them
-/// aside has an effect.
+/// A file in the folder of `serve` which records that `mark_earlier_use` has run. Once it exists, only the markers
+/// count as evidence of earlier use, so that a marker which the operator has moved aside is not recreated before the
+/// check.
 const HAS_MARKERS: &str = ".has-markers";
 
 /// The data directory of one server, and its marker file.
@@ -70,8 +71,9 @@ impl<'a> MarkedDataDir<'a> {
 pub(super) fn mark_earlier_use(directory: &MarkedDataDir<'_>, files: &MarkedDataDir<'_>, has_completed_setup: bool) {
     let has_markers = directory.marker.with_file_name(HAS_MARKERS);
     if !may_exist(&has_markers) {
-        // Earlier releases left no markers. The file server is started after the node, and a mount point exists even
-        // when it is empty. Configuration files that were only copied to a new folder show no earlier use.
+        // Earlier releases left no markers, so use is inferred. The file server starts after the node, so its identity
+        // file shows that both have run. So does a completed setup if both folders exist, as they do when they are
+        // empty mount points. Configuration files that were only copied to a new folder show no earlier use.
         let has_folders = directory.path.symlink_metadata().is_ok() && files.path.symlink_metadata().is_ok();
         if files.has_identity() || (has_completed_setup && has_folders) {
             directory.mark();
@@ -101,7 +103,8 @@ fn create_marker(marker: &Path) {
     }
 }
 
-/// An error other than "not found" is left to the server, which reports it when it opens the folder.
+/// Returns false only if the file is known to be absent. Any other error is left to the server, which reports it when
+/// it opens the folder.
 pub(super) fn may_exist(file: &Path) -> bool {
     !matches!(file.try_exists(), Ok(false))
 }

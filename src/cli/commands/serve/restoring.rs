@@ -1,7 +1,7 @@
 //! `serve --restore`: fills a new folder from a backup before the client ports open.
 //!
-//! The servers first run with those ports elsewhere, so that nobody sees an empty cluster or signs up in it. Then the
-//! process replaces itself, because a node cannot be started twice in one process.
+//! During the restore, the client port is a random loopback port and S3 is off, so that nobody sees an empty cluster or
+//! signs up in it. The process then re-executes itself, because a node cannot be started twice in one process.
 
 use std::convert::Infallible;
 use std::fs;
@@ -24,7 +24,8 @@ use ringmaster_protocol::key_ring::KeyRing;
 
 /// Exists while a restore is unfinished, and holds the path of its backup.
 const RESTORING: &str = "restoring";
-/// The marker's name after the restore, which lets `--restore` stay in a service definition.
+/// The name that the `RESTORING` file gets when the restore is complete. Later starts then ignore `--restore` with the
+/// same backup, so the option can stay in a service definition.
 const RESTORED: &str = "restored";
 /// How long a new cluster may take to elect its only node and create its data key.
 const START_TIMEOUT: Duration = Duration::from_secs(120);

@@ -55,14 +55,16 @@ pub(crate) async fn run(args: ServeArgs, session: &CliSession) -> Result<(), Cli
     let secret = ring.first();
     let certificate = SelfIssuedCertificate::from_config(folder.path(), &config);
     let issued_by = certificate.as_ref().map(SelfIssuedCertificate::issue).transpose()?;
-    // With nothing to reload, SIGHUP comes from a terminal that was closed, and ends the process.
+    // Handle SIGHUP only if it can be a request to reload. Otherwise it means that the terminal was closed, and should
+    // end the process.
     let reloads = config.tls().is_some() || has_disks || systemd::is_listening();
     let hang_up = reloads.then(|| listen_for(SignalKind::hangup())).transpose()?;
     if let Some(backup) = backup {
         match restoring::run(&backup, &args, &folder, (config, file_server), session).await? {}
     }
     let (running, node) = start_directory(config.clone()).await.map_err(|error| server_error(&error))?;
-    // The client port is open before the policy requires invitations.
+    // Block open signups for now if the server is new on a network, because its client port opens before the policy is
+    // changed to require invitations.
     node.pause_open_signups(welcome::is_newly_exposed(&folder, &config));
     node.set_being_set_up(is_new);
     index.mark();
@@ -76,7 +78,8 @@ pub(crate) async fn run(args: ServeArgs, session: &CliSession) -> Result<(), Cli
         welcome::wait_for_address(&config, &node).await;
         Ok::<(), CliError>(())
     });
-    // A file server that starts before the cluster has formed, or knows the new address, logs failed calls.
+    // Delay the file server until the cluster has formed and has recorded this node's new address. It would otherwise
+    // log failed requests.
     let waits = is_first_start || welcome::has_moved(&config, &node);
     let formed = if waits { tokio::time::timeout(FIRST_START_WAIT, &mut forming).await.ok() } else { None };
     let welcoming = async {
@@ -117,7 +120,8 @@ async fn update(folder: &ServeFolder, args: &ServeArgs) -> Result<(), CliError> 
     }
     let Some(host) = &args.at else { return Ok(()) };
     let configured = ServeAddress { ip: listen.ip(), name: None };
-    // An edited configuration may listen on all addresses, which `--at` cannot ask for but may repeat.
+    // `resolve` rejects a wildcard address such as `0.0.0.0`. Accept it anyway if the user has already put it in the
+    // configuration.
     let address = if host.to_string() == configured.host() { configured } else { ServeAddress::resolve(host).await? };
     folder.move_to(&address, args.insecure)
 }

@@ -66,7 +66,8 @@ pub(super) async fn wait_for_address(config: &DirectoryConfig, node: &DirectoryN
     drop(tokio::time::timeout(SETTLE_TIMEOUT, recorded).await);
 }
 
-/// Requires invitations when a folder first listens on a network, unless an admin has chosen a signup mode.
+/// Makes signups require an invitation when this server first listens on a non-loopback address, unless an admin has
+/// chosen a signup mode.
 pub(super) async fn restrict_signups(
     folder: &ServeFolder,
     config: &DirectoryConfig,
@@ -75,7 +76,7 @@ pub(super) async fn restrict_signups(
     if !is_newly_exposed(folder, config) {
         return Ok(());
     }
-    // Without a leader nobody can sign up either.
+    // Retry until a leader accepts the change. Waiting is safe, because nobody can sign up without a leader either.
     while let Err(error) = node.default_to_invitations().await {
         tracing::debug!(?error, "the signup mode is not set yet");
         tokio::time::sleep(RETRY_INTERVAL).await;

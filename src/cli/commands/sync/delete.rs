@@ -1,4 +1,5 @@
-//! `--delete`: removes what only the destination has, after the checks that can stop all of it.
+//! Implements `--delete`, which removes the entries that exist only in the destination. Safety checks run first, and
+//! nothing is deleted if one of them fails.
 
 use std::fs;
 use std::io::{IsTerminal as _, stderr, stdin};
@@ -209,7 +210,8 @@ impl SyncRun<'_> {
                     let (permanently, break_locks, lock_token) = (false, false, None);
                     let delete = DeleteRequest { file, recursive, permanently, break_locks, lock_token };
                     match self.directory.delete(&delete).await.map_err(CliError::from) {
-                        // An implicit directory disappears with its last entry.
+                        // Ignore `NotFound`: a directory that was created automatically as a parent disappears with its
+                        // last entry.
                         Err(error) if !error.is(Code::NotFound) => return Err(error.about(place)),
                         _ => {}
                     }

@@ -11,7 +11,8 @@ use crate::output::Output;
 use crate::paths;
 use ringmaster_client::DirectoryClient;
 
-/// Every pattern is tried on every name, so a larger file is a mistake.
+/// The size limit of an `--exclude-from` file. Every pattern is tried on every name, so a larger file is probably a
+/// mistake.
 const MAX_LIST_BYTES: u64 = 1 << 20;
 
 /// Reads an `--exclude-from` file; `-` is standard input.
@@ -37,7 +38,8 @@ pub(super) struct ExcludeSet {
 }
 
 impl ExcludeSet {
-    /// Resolves the patterns that spell out the source or the destination, such as absolute paths.
+    /// Builds the set. A pattern that starts with the path of the source or the destination, such as an absolute path,
+    /// is made relative to that directory.
     ///
     /// # Errors
     /// When a pattern leads out of both trees.
@@ -68,7 +70,8 @@ impl ExcludeSet {
         self.patterns.iter().flat_map(|pattern| &pattern.globs).any(|glob| glob.matches(path))
     }
 
-    /// Whether the pair is excluded under the source's spelling, or under that of a local destination.
+    /// Whether a pattern matches the entry's relative path in the source or in a local destination. The two paths can
+    /// differ in case or Unicode normalization, if the local file system ignores those.
     pub(super) fn covers(&self, pair: &SyncPair) -> bool {
         if self.is_empty() {
             return false;

@@ -9,7 +9,8 @@ use crate::name_folding::composed;
 /// `*` does not match a slash; `**` does.
 const OPTIONS: MatchOptions =
     MatchOptions { case_sensitive: true, require_literal_separator: true, require_literal_leading_dot: false };
-/// Braces multiply, and every alternative is tried on every name.
+/// Maximum number of patterns that one pattern expands to. Each `{a,b}` list multiplies their number, and each of them
+/// is tried on every name.
 const MAX_ALTERNATIVES: usize = 1024;
 
 /// A glob for a name at any depth or, if it has a slash, for a path below the source and the destination.
@@ -70,7 +71,7 @@ impl FromStr for ExcludePattern {
         let clean = text.trim_start_matches('\u{feff}').trim_end_matches('\r');
         let mut spellings = alternatives(clean)?;
         let mut globs = spellings.iter().map(|spelling| ExcludeGlob::new(spelling)).collect::<Result<Vec<_>, _>>()?;
-        // Names may contain braces and carriage returns too.
+        // Also match the unprocessed text, because file names may contain braces and carriage returns.
         if spellings != [text]
             && let Ok(literal) = ExcludeGlob::new(text)
         {
@@ -99,7 +100,7 @@ fn alternatives(text: &str) -> Result<Vec<String>, String> {
     Ok(done)
 }
 
-/// The offsets of the braces and commas of the first list that closes.
+/// Finds the `{a,b}` list whose closing brace comes first, and returns the byte offsets of its braces and commas.
 fn innermost_list(text: &str) -> Option<Vec<usize>> {
     let (mut open, mut in_class) = (Vec::<Vec<usize>>::new(), false);
     for (at, char) in text.char_indices() {
@@ -120,7 +121,8 @@ fn innermost_list(text: &str) -> Option<Vec<usize>> {
     None
 }
 
-/// Returns the meanings of the text in other programs' syntax. In this syntax, all of these characters are literal.
+/// Returns the globs that the text could mean in other programs, where quotes, backslashes, commas, `[^` or a trailing
+/// `#` comment are syntax. `sync` gives them no such meaning.
 fn ambiguities(text: &str) -> Vec<ExcludeGlob> {
     let mut readings = vec![
         text.trim().trim_matches(['"', '\'']).to_owned(),

@@ -64,7 +64,7 @@ pub(super) enum SyncLocation {
 pub(super) struct SyncEntry {
     pub(super) name: String,
     pub(super) item: SyncItem,
-    /// Only with `--preserve`.
+    /// The permission bits. Set only with `--preserve`.
     pub(super) mode: Option<u32>,
 }
 
@@ -76,9 +76,9 @@ pub(super) enum SyncItem {
         modified: Option<WallTime>,
     },
     RemoteFile(Box<EntryInfo>),
-    /// Only with `--preserve`.
+    /// A local symbolic link. Used only with `--preserve`.
     LocalLink,
-    /// Only with `--preserve`.
+    /// A symbolic link in the cluster. Used only with `--preserve`.
     RemoteLink(Box<EntryInfo>),
     /// A device, a pipe, a socket, or a link that is not preserved.
     Other(LocalKind),

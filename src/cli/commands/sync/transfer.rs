@@ -229,8 +229,9 @@ impl FileSyncer<'_> {
         has_digest(local.path, digest::remote_sha256(self.directory, stat).await?).await
     }
 
-    /// Without digests, a copy is recognized by its time: it is no older than its source, and has not been patched
-    /// since.
+    /// Whether two remote files have the same content. If neither has a checksum, they count as equal when their sizes
+    /// and modification times match, and `copy` was stored no earlier than `source` and has not been patched (modified
+    /// in place) since.
     async fn are_copies(&self, source: &EntryInfo, copy: &EntryInfo) -> Result<bool, CliError> {
         if source.size != copy.size {
             return Ok(false);
@@ -246,7 +247,7 @@ impl FileSyncer<'_> {
             return Ok(false);
         }
         match self.directory.inode(&RemoteArg::Id(copy.file_id).name()).await.map_err(CliError::from) {
-            // A cluster that lacks this call has no patches.
+            // A cluster that lacks this endpoint does not support patches, so the copy cannot have been patched.
             Err(error) if error.exit == CliExitCode::Refused => Ok(true),
             inode => inode.map(|inode| inode.origin == inode.version),
         }

@@ -20,7 +20,8 @@ pub(super) struct SyncPair {
     pub(super) paths: SyncPaths,
     pub(super) from: Option<SyncItem>,
     pub(super) to: Option<SyncItem>,
-    /// The local entry's name differs in more than Unicode normalization, but its disk treats both names as one.
+    /// The local name differs from the source's by more than Unicode normalization, for example in case, but the local
+    /// file system treats both as the same name.
     pub(super) is_respelled: bool,
     /// With `--preserve`: the mode of `from`.
     pub(super) mode: Option<u32>,
@@ -60,10 +61,12 @@ struct SyncWalkLevel {
     paths: SyncPaths,
     from: Pin<Box<Peekable<SyncEntryStream>>>,
     to: Pin<Box<Peekable<SyncEntryStream>>>,
-    /// Entries of a local destination that no source name equals, by [`fold`]. They wait until the source is fully
-    /// listed, because any later name may be another spelling of one of them.
+    /// Entries of a local destination whose names equal no source name, keyed by [`fold`]. They are held until the
+    /// source is fully listed, because the file system may treat a later source name as the same name, for example by
+    /// ignoring case.
     unmatched: BTreeMap<String, Vec<SyncEntry>>,
-    /// Source entries whose names exist in a local destination although its listing lacks them.
+    /// Source entries whose names are not in the local destination's listing, but which its file system resolves to an
+    /// existing entry.
     respelled: VecDeque<SyncEntry>,
     is_extraneous: bool,
 }
@@ -159,7 +162,8 @@ impl SyncWalkLevel {
         let Some(name) = from.as_ref().or(to.as_ref()).map(|entry| entry.name.clone()) else { return Ok(None) };
         let to_name = to.as_ref().map_or(&name, |entry| &entry.name);
         let is_respelled = *to_name != name && composed(to_name) != composed(&name);
-        // A name that the source cannot have does no harm, because nothing is written there.
+        // If only the destination has the entry, its name may be invalid in the source, so use the parent's path there.
+        // Nothing is written to the source.
         let source = if from.is_some() { self.paths.from.join(&name)? } else { self.paths.from.clone() };
         let destination = match (self.paths.to.join(to_name), &mut from) {
             (Ok(destination), _) => destination,

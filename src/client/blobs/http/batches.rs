@@ -1,7 +1,8 @@
 //! Batches small writes, reads and deletions: queued items of one kind for one server are sent in a single call.
 //!
-//! There is no batching timer. Items that arrive while calls are in flight form the next batch. A lone copy is
-//! therefore sent at once, while sixty share the headers, encryption and sync of one call.
+//! There is no batching timer. Items that arrive while calls are in flight form the next batch. A single item is
+//! therefore sent at once, whereas under load dozens of items share the cost of one call: its headers, its encryption
+//! and its disk sync.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -35,8 +36,8 @@ const MAX_CALLS_IN_FLIGHT: usize = 2;
 /// Concurrent write calls per server. The next batch accumulates while the server syncs; a second call would halve the
 /// batches and double the per-call cost.
 const MAX_PUTS_IN_FLIGHT: usize = 1;
-/// After waiting this long, a caller starts one extra call on another connection, in case the current ones are dead. An
-/// estimate: a spinning disk has synced by then.
+/// After waiting this long, a caller starts one extra call on another connection, in case the current connections are
+/// dead. The value is an estimate of the time within which a spinning disk completes a sync.
 const OVERTAKE_AFTER: Duration = Duration::from_millis(250);
 /// Maximum concurrent calls of all three kinds to one server.
 pub(super) const CONNECTIONS: usize = (MAX_PUTS_IN_FLIGHT + 1) + 2 * (MAX_CALLS_IN_FLIGHT + 1);

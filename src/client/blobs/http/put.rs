@@ -29,7 +29,7 @@ impl HttpBlobs {
         }
         let (body, sent) = streams::outgoing(body, copy.length, digests);
         let result = request.body(body).via(&self.transfers, MemberIdentity::FileServer(to.uuid)).send().await;
-        // A failure of the body is the cause, and the connection's error only the consequence.
+        // Report a failure of the body first, because it also causes the connection to fail.
         if let Some(error) = sent.failure() {
             return Err(error);
         }

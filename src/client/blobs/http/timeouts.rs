@@ -8,7 +8,8 @@ use super::response::unreachable;
 use super::{BlobError, RESPONSE_TIMEOUT, ServerAddress};
 use ringmaster_trust::HttpSendError;
 
-/// Lifetime of the capability to read the source of a copy, in addition to the transfer time.
+/// The base lifetime of the capability (an access token) with which one file server reads a blob from another. The
+/// expected transfer time is added to it.
 const COPY_LIFETIME_MS: u64 = 60_000;
 /// Bytes per second assumed when computing the lifetime of a copy's read capability, unless the copy is paced slower.
 const MIN_COPY_RATE: u64 = 1024 * 1024;

@@ -1,5 +1,6 @@
-//! The results of comparing this node's state with the other nodes'. This module does no I/O; `replicas.rs` acts on the
-//! results.
+//! The results (verdicts) of comparing this node's state with the other nodes'. Nodes compare a running hash of all row
+//! changes, and the digest from a full check, which reads the whole state at one log entry. This module does no I/O;
+//! `replicas.rs` acts on the results.
 //!
 //! Only equal log indexes are compared, so lag and silence are never a disagreement. A verdict holds until either node
 //! replaces its state.
@@ -40,7 +41,8 @@ pub(crate) struct ReplicaReport {
 }
 
 impl ReplicaReport {
-    /// Whether the state counts as independent evidence.
+    /// Whether the node is a witness: its state is verified and undamaged, so it counts as independent evidence in a
+    /// disagreement.
     pub(crate) const fn is_witness(&self) -> bool {
         !self.unverified && !self.damaged && !self.corrupt
     }
@@ -115,7 +117,7 @@ impl PeerVerdict {
     }
 }
 
-/// The verdicts on the other members, for one generation of this node's state.
+/// The verdicts on the other members. They are valid until this node replaces its state.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaVerdicts {
     peers: BTreeMap<u64, PeerVerdict>,
@@ -138,7 +140,8 @@ impl ReplicaVerdicts {
             match (own.hash_at)(index) {
                 Some(ours) if ours == hash => peer.equal_at = peer.equal_at.max(Some(index)),
                 Some(_) => peer.differs_at = peer.differs_at.or(Some(index)),
-                // The oldest one is kept: a node that always lags would never reach the newest.
+                // Keep the oldest pending hash. If newer ones replaced it, a node that always lags would never reach
+                // one to compare.
                 None if Some(index) > own.applied => peer.pending = peer.pending.or(Some((index, hash))),
                 None => {}
             }
@@ -194,8 +197,9 @@ impl ReplicaVerdicts {
         })
     }
 
-    /// Whether a full check has matched all `others`, or a verified one that is not the snapshot's `sender`. Two
-    /// unverified states may have the same origin, so their agreement proves nothing.
+    /// Whether this node's state, which came from a snapshot, is now verified. Its full check must have matched all
+    /// `others`, or a verified member other than the snapshot's `sender`. Two unverified states may have the same
+    /// origin, so their agreement proves nothing.
     pub(crate) fn verifies(&self, others: &BTreeSet<u64>, sender: Option<u64>) -> bool {
         let matched = |id: &u64| self.peers.get(id).is_some_and(|peer| matches!(peer.checked, Some((_, true))));
         let is_verified = |id: &u64| self.peers.get(id).is_some_and(|peer| !peer.report.unverified);

@@ -1,8 +1,8 @@
 //! Polls all directory nodes about a file server, so that it is not declared down when only the leader cannot reach it.
 //!
-//! Each node checks the address in its own state. It replies that the server is reachable, unreachable, or unknown in
-//! that epoch. The server is down only if a majority of **all** voters, counting this node, cannot reach it. A missing
-//! reply is not a vote.
+//! Each node checks the address in its own state. It replies that the server is reachable, that it is unreachable, or
+//! that the node does not know it with the given epoch (the server's registration counter). The server is down only if
+//! a majority of **all** voters, counting this node, cannot reach it. A missing reply is not a vote.
 
 use std::collections::BTreeMap;
 use std::fmt;

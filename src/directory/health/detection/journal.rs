@@ -1,7 +1,8 @@
 //! Logs and counts each state change of a file server.
 //!
-//! Changes are derived from the replicated rows, so every node logs the same ones. The proposing node also logs
-//! details, such as the requester or the poll result. Suspicion is local to each node.
+//! Changes are derived from the replicated rows, so every node logs the same ones. The node that proposes a change also
+//! logs details, such as who requested it or which nodes could reach the server. Whether a server is suspect (it has
+//! stopped responding but is not declared down) is local to each node.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! Failure detection for file servers.
+//! Failure detection for file servers. A node considers a server suspect after missed heartbeats or a failed call, and
+//! then probes it. Before the leader declares a server down, it asks all directory nodes whether they can reach it,
+//! which is called a consultation.
 //!
 //! ```text
 //! forever: wait for a tick, or a failed call
@@ -123,7 +125,8 @@ enum FinishedServerCheck {
     Consultation(ServerId, Option<DownDeclaration>),
 }
 
-/// The `ServerDown` entry was applied, `after` this long without contact.
+/// A server was recorded as down. `after` is the time from the last contact with it until the `ServerDown` entry was
+/// applied.
 struct DownDeclaration {
     after: Duration,
 }

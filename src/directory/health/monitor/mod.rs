@@ -29,7 +29,7 @@ pub(crate) enum ReachReply {
     NotReached {
         cause: String,
     },
-    /// In the node's state, the server is not up in this epoch.
+    /// The replying node's state does not list the server as up with the requested epoch (its registration counter).
     CannotTell,
 }
 

@@ -15,7 +15,8 @@ use ringmaster_trust::{ExpectedPeer, MemberClients, MemberCredentials, MemberIde
 /// Covers connecting and the complete response. File servers are on the same network, and `/healthz` does no disk I/O.
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// The directory that a file server belongs to.
+/// The cluster that a file server belongs to, with its generation (the counter of disaster recoveries) and its
+/// directory nodes.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ServerAffiliation {
@@ -40,8 +41,8 @@ impl FileServerProber {
         Self { members, origin: OnceLock::new() }
     }
 
-    /// Names this node's generation and peer URL in every probe from now on. The URL is for a file server that has
-    /// missed the replacement of every node it knew.
+    /// Names this node's generation and peer URL in every probe from now on. The URL lets a file server find the
+    /// cluster again if all directory nodes that it knew were replaced while it was away.
     pub(crate) fn set_origin(&self, cluster: SharedClusterId, peer_url: String) {
         self.origin.get_or_init(|| (cluster, peer_url));
     }

@@ -1,7 +1,8 @@
 //! This node's observations of the file servers: heartbeats, failed calls and probes.
 //!
-//! Suspicion is local, held in memory and never proposed. It redirects reads and new files at once, and a false
-//! suspicion is harmless. The authoritative state is in the replicated records.
+//! A server is suspect after missed heartbeats or a failed call. Suspicion is local, held in memory and never
+//! replicated. It directs reads and new files to other servers at once, and a false suspicion is harmless. The
+//! authoritative state is in the replicated records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use ringmaster_protocol::registration::HeartbeatRequest;
 
 /// How many heartbeats in a row may be missed before the server is suspect.
 const MISSED_HEARTBEATS: u32 = 3;
-/// How long space pressure lasts after a file was rejected for lack of space.
+/// How long `has_space_pressure` returns true after a file was rejected for lack of space.
 const SPACE_PRESSURE_DURATION: Duration = Duration::from_secs(120);
 /// A heartbeat up to this many periods old proves that the server is reachable.
 const RECENT_HEARTBEATS: u32 = 2;
@@ -84,7 +85,8 @@ impl ServerWatch {
         }
     }
 
-    /// Records a heartbeat. The caller has checked its epoch against the replicated state.
+    /// Records a heartbeat. The caller has checked its epoch (the server's registration counter) against the replicated
+    /// state.
     pub(crate) fn record_heartbeat(&self, heartbeat: HeartbeatRequest, load: Option<u8>) {
         let (server_id, epoch, now) = (heartbeat.server_id, heartbeat.epoch, Instant::now());
         let mut observations = self.observations();
@@ -302,7 +304,8 @@ impl ServerObservation {
 
     fn record_contact(&mut self, server_id: ServerId, epoch: Epoch, now: Instant, sign: &str) {
         if self.heartbeat.as_ref().is_some_and(|(_, last)| last.stops && last.epoch == epoch) {
-            // The server is running, but accepts no new data until it has restarted.
+            // The server has announced its shutdown. It still responds, but stays suspect so that it gets no new data
+            // until it has restarted.
             (self.epoch, self.last_contact) = (epoch, now);
             self.failure.get_or_insert_with(|| "it is shutting down".to_owned());
             self.log_suspicion(server_id);

@@ -1,4 +1,6 @@
-//! The placement leases and their totals per server. This module reads no clock; time is an argument.
+//! The placement leases, one per upload in flight, and their totals per server. A *reader* is a caller that places
+//! uploads using a snapshot of the server records. Its snapshot may lack uploads that were committed later, so leases
+//! released after `begin_read` still count for it. This module reads no clock; time is an argument.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -29,7 +31,8 @@ pub(super) struct LeaseTable {
     deadlines: BTreeSet<(Duration, BlobId)>,
     /// Running totals of `leases`. A server without leases has no entry.
     sums: BTreeMap<ServerId, InFlightPlacements>,
-    /// Leases released while a reader was active, oldest first, with their sequence numbers.
+    /// Leases that were released after the oldest active reader called `begin_read`, oldest first, with their sequence
+    /// numbers.
     released: VecDeque<(u64, ReleasedLease)>,
     releases: u64,
     /// The number of active readers, keyed by the value of `releases` when they began.

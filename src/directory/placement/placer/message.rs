@@ -54,7 +54,8 @@ pub enum PlacementResponse {
     Placed {
         /// The primary first.
         targets: Vec<PlacementTarget>,
-        /// The leader's cluster time, from which the age of the receipts counts; milliseconds.
+        /// The leader's cluster time at placement, in milliseconds. The age of the upload's receipts (the file servers'
+        /// confirmations of stored copies) is measured from it.
         placed_at: u64,
     },
     NoFileServer,

@@ -1,4 +1,6 @@
-//! Compacts and hashes one patched file, in bounded steps.
+//! Compacts and hashes one patched file, in bounded steps. A *patch* changes part of a file. The file then consists of
+//! *slices*, each of which refers to a byte range of some stored data, its *source*. The file is *settled* when its
+//! work is done and it is removed from the list of patched files.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -29,13 +31,15 @@ use ringmaster_platform::task;
 const STEP_BYTES: u64 = 16 << 20;
 /// A file is idle after this time without a patch.
 const IDLE: Duration = Duration::from_secs(10);
-/// The next patch voids a digest, so hashing waits one more second for this many bytes, up to [`MAX_HASH_DELAY`].
+/// The next patch would invalidate the digest, so a larger file must be idle for longer before it is hashed: one extra
+/// second per this many bytes, up to [`MAX_HASH_DELAY`].
 const BYTES_PER_IDLE_SECOND: u64 = 32 << 20;
 const MAX_HASH_DELAY: Duration = Duration::from_secs(60 * 60);
-/// A busy file gets one step for this many patches. That limits it to 128 KiB per patch, even if every step loses its
-/// race.
+/// A file that is still being patched gets one step per this many patches. This limits rewriting to 128 KiB per patch,
+/// even if concurrent patches invalidate every step.
 const PATCHES_PER_STEP: u64 = 128;
-/// Older patches earn no steps, so a new leader does not repeat those of its predecessor.
+/// Only this many of the most recent patches count towards steps, so that a new leader does not repeat all the steps of
+/// its predecessor.
 const MAX_BACKLOG: u64 = 64 * PATCHES_PER_STEP;
 /// A file whose holes exceed both this and its data gets no digest: one `truncate` must not cause hours of hashing.
 const MAX_HASHED_HOLES: u64 = 4 << 30;
@@ -174,7 +178,8 @@ impl FileCompactionJob {
         let window = target.window(self.busy_offset).await?;
         self.busy_offset = match plan(&window, CompactionMode::Busy, target.blob_bytes().await?) {
             CompactionPlan::Rewrite(range) => {
-                // A patch inside the range is normal here, and must not delay the rest of the file.
+                // A rewrite fails if a concurrent patch changes its range. That is normal for a busy file, so continue
+                // after the range.
                 if let Err(error) = target.rewrite(&window, range.clone()).await {
                     tracing::debug!(file_id = %target.file_id, %error, "cannot compact a range of a busy file");
                 }
@@ -215,9 +220,11 @@ impl CompactionPass {
     }
 }
 
-/// Records the digest, and takes the file off the list if it `is_done`, which is returned.
+/// Records the digest, if there is one. If `is_done`, also removes the file from the list of patched files. Returns
+/// `is_done`.
 async fn settle(node: &SharedNode, file: &PatchedStat, sha256: Option<Sha256>, is_done: bool) -> anyhow::Result<bool> {
-    // No row has zero patches, so that value matches none.
+    // The command removes the file from the list only if `seen` matches its row. No row has zero patches, so zero keeps
+    // the file listed.
     let seen = PatchedFile { patches: if is_done { file.row.patches } else { 0 }, ..file.row };
     let content_id = sha256.and(file.current.as_ref()).map(|(_, content)| content.content_id);
     let command = SettlePatches { file_id: file.file_id, seen, content_id, sha256 };
@@ -225,8 +232,8 @@ async fn settle(node: &SharedNode, file: &PatchedStat, sha256: Option<Sha256>, i
     Ok(is_done)
 }
 
-/// A file's content at the start of a step. It is not pinned: if it is reaped meanwhile, the step fails and is
-/// repeated.
+/// A file's content at the start of a step. Nothing protects it from deletion: if it is deleted meanwhile, the step
+/// fails and is repeated.
 #[derive(Clone, Copy)]
 struct CompactionTarget<'a> {
     node: &'a SharedNode,

@@ -1,8 +1,10 @@
-//! The leader's job that compacts patched files and computes their SHA-256.
+//! The leader's job that compacts patched files and computes their SHA-256. A *patch* changes part of a file. The file
+//! then consists of *slices*, each of which refers to a byte range of some stored data, its *source*. Compaction
+//! rewrites several slices as one blob.
 //!
-//! It goes round the table of patched files and gives each a short turn, so a huge or unreadable file delays the others
-//! by one turn per round. `plan` chooses what to rewrite and `file` carries it out. `apply` checks that the rewritten
-//! slices are still current, so nothing here has to be.
+//! The job cycles through the table of patched files and gives each a short turn, so a huge or unreadable file delays
+//! the others by only one turn per round. `plan` chooses what to rewrite and `file` carries it out. The job may read
+//! stale state, because the state machine checks at commit that the rewritten slices are unchanged.
 
 mod file;
 mod plan;
@@ -23,7 +25,7 @@ use ringmaster_domain::{FileId, ReadStore, safe_mode};
 const TICK: Duration = Duration::from_secs(1);
 /// Rows of the table that are read at once.
 const PAGE: usize = 256;
-/// A turn ends after this many steps, which settle a small file, or after this time.
+/// A file's turn ends after `TURN_STEPS` steps, which are enough to finish a small file, or after the time `TURN`.
 const TURN_STEPS: usize = 8;
 const TURN: Duration = Duration::from_secs(1);
 /// While users are active, the job pauses this many times as long as it has worked, up to [`MAX_PAUSE`].
@@ -31,7 +33,8 @@ const PAUSE_FACTOR: u32 = 3;
 const MAX_PAUSE: Duration = Duration::from_secs(3);
 /// Unfinished files whose progress is remembered.
 const MAX_JOBS: usize = 4096;
-/// Partly used sources that all jobs together keep track of, about 16 MiB, and that each may track in any case.
+/// The limit on partly used sources that all jobs together track, which take about 16 MiB. Each job may track
+/// `MIN_SOURCES` even if the limit is reached.
 const MAX_SOURCES: usize = 1 << 18;
 const MIN_SOURCES: usize = 64;
 
@@ -83,7 +86,8 @@ impl PatchCompactor {
         Ok(has_worked)
     }
 
-    /// Rows of the table, and whether the job is paused. In safe mode, the replaced data could not be deleted.
+    /// Returns a page of patched files, and whether the job is paused. It pauses during a restore, and in safe mode,
+    /// where the data that it replaces could not be deleted.
     async fn list(&self, from: FileId, limit: usize) -> anyhow::Result<(Vec<PatchedStat>, bool)> {
         let list = move |store: &dyn ReadStore| {
             let page = query::patched_files(store, from, limit)?;

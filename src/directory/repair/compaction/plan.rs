@@ -1,4 +1,5 @@
-//! Chooses the ranges of a patched file that are worth rewriting. Pure.
+//! Chooses the ranges of a patched file that are worth rewriting. Such a file consists of *slices*, each of which
+//! refers to a byte range of some stored data, its *source*. This module performs no I/O.
 //!
 //! A write adds at most two slices, and a merge may cost [`BYTES_PER_SLICE`] for each slice that it removes. So the
 //! bytes rewritten per write are bounded on average, whatever the size of the file.
@@ -24,7 +25,8 @@ const SMALL_HOLE: u64 = 16 << 10;
 pub(super) struct SourceUsage {
     /// The bytes used, and the size.
     sources: BTreeMap<ContentId, (u64, u64)>,
-    /// Once a slice was left out, the sum of a new source could be too low.
+    /// Whether the limit was reached. No new source is tracked afterwards, because its earlier slices may have been
+    /// skipped and its total would be too low.
     is_full: bool,
 }
 
@@ -90,14 +92,15 @@ pub(super) fn plan(window: &[Slice], mode: CompactionMode<'_>, blob_bytes: u64) 
     CompactionPlan::End
 }
 
-/// The end of the prefix whose cost is furthest within its budget. The longest affordable prefix would always spend the
-/// whole budget, by including long slices. The bytes of slices marked as wasteful cost nothing.
+/// The end offset of the prefix of `run` that is most worth merging. Each slice adds to a budget of bytes to rewrite,
+/// and the prefix that leaves the most budget unspent wins. Choosing the longest affordable prefix would instead spend
+/// the whole budget on long slices. The bytes of slices marked as wasteful cost nothing.
 fn best_end<'a>(start: u64, run: impl Iterator<Item = (&'a Slice, &'a bool)>) -> Option<u64> {
-    // One slice remains, so its share cannot be spent.
+    // The merge itself produces one slice, so at least one slice's budget must stay unspent.
     let (mut budget, mut best, mut end) = (0, BYTES_PER_SLICE, None);
     for (slice, is_wasteful) in run {
         budget += BYTES_PER_SLICE + if *is_wasteful { slice.length } else { 0 };
-        // From here on, a run that starts after this slice is better.
+        // Once the cost exceeds the budget, a run that starts after this slice is better than any longer prefix.
         let Some(unspent) = budget.checked_sub(slice.end() - start) else { break };
         if unspent >= best {
             (best, end) = (unspent, Some(slice.end()));

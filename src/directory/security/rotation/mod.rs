@@ -1,5 +1,6 @@
 //! Keeps a node's secrets in step with its secret file and the replicated state, and rotates the cluster secret on
-//! request.
+//! request. Users' credentials derive from the *data key*, which the index stores wrapped (encrypted) with the cluster
+//! secret.
 //!
 //! ```text
 //! each second: reload the secret file; unwrap the stored data key

@@ -4,11 +4,11 @@
 //! keys of all nodes:   old        old, new        new, old        new
 //! ```
 //!
-//! The leader sends its key ring to all directory nodes over mutually authenticated connections, and they write it to
-//! their files. It takes the next step only when all have the ring, and all file servers trust its CAs and hold a
-//! certificate from the first. Only the new key's id is replicated, so a new leader resumes from its own file. If that
-//! file is one step behind, all nodes go back one step, which is safe because the rings of adjacent steps trust each
-//! other.
+//! A *key ring* is a node's list of trusted secrets, the active one first. Each secret has its own CA. The leader sends
+//! its ring to all directory nodes over mutually authenticated connections, and they write it to their secret files. It
+//! takes the next step only when all have the ring, and all file servers trust its CAs and hold a certificate from the
+//! active CA. Only the new key's id is replicated, so a new leader resumes from its own file. If that file is one step
+//! behind, all nodes go back one step, which is safe because the rings of adjacent steps trust each other.
 
 use std::time::Duration;
 
@@ -24,9 +24,10 @@ use ringmaster_platform::task;
 use ringmaster_protocol::key_ring::{KeyRing, MAX_KEYS};
 use ringmaster_protocol::secret::ClusterSecret;
 
-/// The blocker that is reported until the data key has been rewrapped.
+/// The reason for waiting that is reported until the data key, from which users' credentials derive, has been wrapped
+/// with the new secret.
 const DATA_KEY: &str = "the data key";
-/// A disk may be slow to write a file.
+/// The timeout of a call to another node. It allows for a slow write of the secret file.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Takes the next step if possible, and otherwise returns the blockers. Without a `rotation` the keys are managed

@@ -34,7 +34,7 @@ pub(crate) struct LoadedKeyRing {
     pub(crate) ring: KeyRing,
     /// One CA per key, in the ring's order.
     authorities: Vec<CertificateAuthority>,
-    /// When this node issued its own certificate, in agreed time.
+    /// When this node issued its own certificate, by the wall time on which the directory nodes agree.
     certified_ms: u64,
 }
 

@@ -153,7 +153,7 @@ impl Caller {
     /// When the caller uses an access key.
     pub async fn keys(&self) -> ApiResult<Vec<AccessKeyStat>> {
         let min_time = self.node().handle().cluster_time();
-        self.read_in_person(move |store, session| query::access_keys(store, session.user, min_time)).await
+        self.read_with_session(move |store, session| query::access_keys(store, session.user, min_time)).await
     }
 
     /// # Errors

@@ -1,4 +1,5 @@
-//! Public links: listing them for their creator, and admitting visitors by password and download limit.
+//! Public links: listing them for their creator, and admitting visitors. A link is an access key embedded in a URL. Its
+//! *terms* can require a password and limit the downloads.
 
 use tokio::time::Instant;
 
@@ -37,7 +38,8 @@ pub struct OwnLink {
     pub secret: Option<String>,
 }
 
-/// Whether a key can be used in a URL. A key that can change existing files, or that reaches all of a user's, cannot.
+/// Whether an access key can serve as a link. It must be restricted to one file or directory, and allow only reading or
+/// only uploading new files.
 fn is_link(bound_to: Option<FileId>, permission: Permission, terms: Option<&LinkTerms>) -> bool {
     bound_to.is_some() && (permission == Permission::Read || terms.is_some_and(|terms| terms.uploads.is_some()))
 }

@@ -34,7 +34,8 @@ pub async fn log_in(
     check_name(&request.username)?;
     node.secrets.require_data_key()?;
     let code = SetupCode::read(&request.password).map(|code| hash_of(&code.to_string()));
-    // A one-time code cannot be guessed, so the limit does not apply to it: it lets in a user whom a guesser locks out.
+    // A one-time code cannot be guessed, so the throttle does not apply to it. A user can thus log in with a code even
+    // while somebody else's failed guesses block the account.
     let attempt = match node.login_throttle.begin(&request.username, address_block(connection), Instant::now()) {
         Err(limited) if code.is_none() => return Err(limited),
         attempt => attempt,

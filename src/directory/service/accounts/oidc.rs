@@ -196,7 +196,7 @@ impl Caller {
     /// # Errors
     /// When the credentials are invalid.
     pub async fn login_methods(&self) -> ApiResult<AccountLoginMethods> {
-        let user = self.read_in_person(|store, session| query::user_by_id(store, session.user)).await?;
+        let user = self.read_with_session(|store, session| query::user_by_id(store, session.user)).await?;
         let user = user.ok_or_else(unlinked)?;
         Ok(AccountLoginMethods { password: user.password_hash != NO_PASSWORD, identity: user.identity })
     }
@@ -251,7 +251,7 @@ async fn verify_credential(
     Err(match &error {
         IdentityProviderError::Unreachable(_) => unavailable().because(&error),
         IdentityProviderError::Refused(_) => {
-            // The request's own log line has level `debug` for this status.
+            // Warn here, because the request log reports this response status only at level `debug`.
             tracing::warn!(%error, "a single sign-on failed");
             attempt.finish(false, Instant::now());
             no_pending_sign_in().because(&error)
@@ -308,8 +308,8 @@ async fn distinct_username(node: &SharedNode, identity: &OidcIdentity, username:
     Ok(if is_namesake { with_suffix(&username, &identity.subject) } else { username })
 }
 
-/// Finds the account of an identity. Unknown rights are replaced with the current ones, which therefore stay as they
-/// are.
+/// Finds the account of an identity. Where the provider's claims leave the admin right or the groups unknown, the
+/// account's current values are kept.
 async fn existing_account(
     node: &SharedNode,
     identity: &OidcIdentity,

@@ -25,12 +25,13 @@ impl Caller {
             let is_retry = query::operation(store, session.user, &id)?.is_some();
             Ok((query::user_by_id(store, session.user)?, session.token_hash, is_retry))
         };
-        let (user, token_hash, is_retry) = self.read_in_person(read).await?;
+        let (user, token_hash, is_retry) = self.read_with_session(read).await?;
         let user =
             user.ok_or_else(|| ApiError::new(Code::Unauthenticated, "the account does not exist: log in again"))?;
         check_password(&new, &user.username)?;
-        // A retry gets the first response, although its old password is no longer right. A stolen session allows no
-        // more guesses than a login does.
+        // A retry skips the password check and gets the original response, because the first attempt has already
+        // replaced the old password. Both paths use the login throttle, so a stolen session allows no more guesses than
+        // a login does.
         let attempt = || node.login_throttle.begin(&user.username, address_block(self.connection()), Instant::now());
         let retry = if is_retry { Some(attempt()?) } else { None };
         if !is_retry && user.password_hash == NO_PASSWORD {
@@ -45,7 +46,8 @@ impl Caller {
         }
         let password_hash = node.passwords.hash(new, node.clock.random(), HashPriority::Known).await?;
         let operation = name.operation(node, user.user_id, &request);
-        // A retry has proven nothing. Its fresh hash matches no stored one, so it fails if the idempotency record
+        // The old password of a retry was not verified, so its command must never take effect. It carries the newly
+        // salted hash as its proof, which matches no stored hash. The command therefore fails if the idempotency record
         // expires before the commit.
         let proof = PasswordProof::Known(if is_retry { password_hash.clone() } else { user.password_hash });
         let command = command::SetPassword { user: user.user_id, password_hash, proof, keep: Some(token_hash) }.into();

@@ -25,8 +25,10 @@ impl Caller {
     /// When the credentials are invalid.
     pub async fn sessions(&self) -> ApiResult<(Vec<SessionStat>, [u8; 16])> {
         let min_time = self.node().handle().cluster_time();
-        self.read_in_person(move |store, session| Ok((query::sessions(store, session.user, min_time)?, session.mark)))
-            .await
+        self.read_with_session(move |store, session| {
+            Ok((query::sessions(store, session.user, min_time)?, session.mark))
+        })
+        .await
     }
 
     /// Ends the selected sessions of the caller.
@@ -38,8 +40,9 @@ impl Caller {
         let command = match which {
             SessionSelector::One(mark) => {
                 let min_time = node.handle().cluster_time();
-                let found = self
-                    .read_in_person(move |store, session| query::session_by_id(store, session.user, &mark, min_time));
+                let found = self.read_with_session(move |store, session| {
+                    query::session_by_id(store, session.user, &mark, min_time)
+                });
                 let found = found.await?;
                 Command::CloseSession(command::CloseSession { token_hash: found.ok_or_else(no_session)? })
             }
@@ -57,7 +60,7 @@ impl Caller {
     /// # Errors
     /// When the session was opened more than a quarter of an hour ago.
     pub(super) async fn require_recent_login(&self) -> ApiResult<()> {
-        let opened = self.read_in_person(|store, session| query::opened_at(store, &session.token_hash)).await?;
+        let opened = self.read_with_session(|store, session| query::opened_at(store, &session.token_hash)).await?;
         let since = opened.map_or(u64::MAX, |at| self.node().clock.agreed_ms().saturating_sub(at.0));
         if since > RECENT_LOGIN_MS {
             let detail = "this action requires a login within the last 15 minutes: log out, log in again, and retry";

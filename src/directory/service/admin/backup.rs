@@ -114,7 +114,8 @@ impl Caller {
         Ok(rest.boxed())
     }
 
-    /// Has the cluster retain the blobs that the index names now, should compaction replace them.
+    /// Records that a backup is being taken, so that the cluster retains the blobs that the index now references even
+    /// if compaction replaces them.
     async fn note_backup(&self) -> ApiResult<()> {
         let handle = self.node().handle();
         let is_noted = match handle.estimated_time() {
@@ -136,7 +137,7 @@ impl Caller {
         let node = self.node();
         let reading = self
             .read_as_admin(move |store| Ok((query::holders(store, blob_id)?, query::is_referenced(store, blob_id)?)));
-        // A written-off blob has a record but no holder.
+        // A blob that an admin has written off as lost is still in the index, but no file server holds it.
         let (holders, is_named) = reading.await?;
         if holders.is_empty() && !is_named {
             return Err(ApiError::new(Code::NotFound, "no file server has this blob: restart the backup"));

@@ -40,7 +40,8 @@ impl DirectoryNode {
         self.open_signups_paused.store(paused, Ordering::SeqCst);
     }
 
-    /// While this is set, the S3 health paths report the node as not ready, so that applications wait for their key.
+    /// While this is set, the S3 health paths report the node as not ready, so that applications wait until the first
+    /// start has created their access key.
     pub fn set_being_set_up(&self, is_being_set_up: bool) {
         self.being_set_up.store(is_being_set_up, Ordering::SeqCst);
     }

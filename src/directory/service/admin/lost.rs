@@ -1,4 +1,5 @@
-//! Lists, refills and writes off data that has no usable copy.
+//! Handles data that has no usable copy. An admin can list it, *refill* it (upload the same bytes again), or *write it
+//! off* (accept its loss).
 
 use std::collections::BTreeSet;
 
@@ -119,8 +120,9 @@ impl Caller {
         Ok(WriteOffResponse { extents: rows.into() })
     }
 
-    /// Whether the records name a copy of every byte of a file. Any user may ask. A file that is not found is reported
-    /// as unreadable, so that clients can tell it from a release without this call.
+    /// Whether the index lists a copy of every byte of a file. Any user may ask. A missing file is reported as
+    /// unreadable instead of as `NotFound`, because clients could not distinguish that error from the response of an
+    /// older release that lacks this call.
     ///
     /// # Errors
     /// When it is a directory.

@@ -49,7 +49,8 @@ impl Caller {
         self.change_nodes(MembershipChange::Transfer { to }).await
     }
 
-    /// Starts a full check of the replicas, which replaces one in progress.
+    /// Starts a full comparison of the directory nodes' replicas of the index, which replaces any comparison in
+    /// progress.
     ///
     /// # Errors
     /// When the caller is not an admin, or the cluster is still at schema 1.
@@ -116,7 +117,8 @@ fn to_member_progress(progress: &MembershipProgress) -> MemberProgress {
         node_id: progress.node,
         stage: match progress.stage {
             MembershipStage::Greeting => MemberStage::Greeting,
-            // The public enum is closed, so a learner that has joined is `catching_up` and `done`.
+            // The public enum cannot gain variants, so a node that has finished joining as a learner is reported as
+            // `catching_up` with `done` set.
             MembershipStage::CatchingUp | MembershipStage::Learner => MemberStage::CatchingUp,
             MembershipStage::Promoting => MemberStage::Promoting,
             MembershipStage::Voter => MemberStage::Voter,

@@ -7,7 +7,7 @@ use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{FingerprintInput, PolicyUpdate, Schema, command, query};
 
 impl Caller {
-    /// The policy, and the reason why it cannot be met now, with what to do.
+    /// Returns the policy and, if the cluster cannot meet it now, a message with the reason and the remedy.
     ///
     /// # Errors
     /// When the caller is not an admin.
@@ -17,7 +17,8 @@ impl Caller {
         Ok((policy, node.writes_refused(&ring).or_else(|| node.replication_blocker(&ring, None))))
     }
 
-    /// Changes the given values of the policy and leaves the others as they are in the commit.
+    /// Changes the given values of the policy. The other settings keep the values that they have when the change is
+    /// committed.
     ///
     /// A cluster at schema 1 can only replace the whole policy, so there one of two concurrent changes may undo the
     /// other.

@@ -24,7 +24,8 @@ impl CommandActor {
     /// The cluster itself.
     pub(crate) const NODE: Self = Self { user: UserId(0), key: None, session: None, permit: None, client: None };
 
-    /// The actor of a commit that comes long after its credentials were checked. Only an injected bug makes it differ.
+    /// The actor for a commit that happens long after the credentials were checked. Returns the actor unchanged, unless
+    /// a test has injected the bug that omits the session.
     pub(crate) fn for_commit(self) -> Self {
         Self { session: self.session.filter(|_| !DirectoryBug::SessionNotInCommit.is_injected()), ..self }
     }

@@ -1,4 +1,5 @@
-//! Counts a request against the limit on guessing imported secrets.
+//! Counts a request against the limit on guessing the secrets of access keys that were imported from another store.
+//! Such secrets may be weak.
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
@@ -18,7 +19,8 @@ use ringmaster_protocol::problem::Code;
 pub(super) struct SecretAttempt(Arc<OnceLock<Option<Duration>>>);
 
 impl SecretAttempt {
-    /// For a signed request, which `Caller::record_signature` counts instead.
+    /// An attempt that is never counted here. It is used for signed requests, which `Caller::record_signature` counts
+    /// instead.
     pub(super) fn exempt() -> Self {
         Self(Arc::new(OnceLock::from(None)))
     }

@@ -42,12 +42,14 @@ impl std::fmt::Debug for SecretKey {
 /// The identity that results from a verified credential.
 #[derive(Clone, Debug)]
 pub(crate) struct AuthenticatedUser {
-    /// The user as whom the request runs: the bucket's owner for a delegated request.
+    /// The user as whom the request runs. This is the bucket's owner if a bucket policy or ACL grants the access on the
+    /// owner's behalf.
     pub(crate) user: UserId,
     /// Always false for an access key.
     pub(crate) admin: bool,
     pub(super) method: AuthMethod,
-    /// The permit of an S3 request, and the scope that results from it.
+    /// The permit of an S3 request, which lists the actions that it needs on its bucket, and the access scope that
+    /// results from it.
     permitted: Option<(Arc<Permit>, AccessScope)>,
     pub(super) client: Option<Arc<ClientInfo>>,
 }
@@ -102,7 +104,8 @@ impl AuthenticatedUser {
         Ok(scope.map(|scope| Self { user: scope.user, permitted: Some((permit, scope)), ..self }))
     }
 
-    /// Whether this is a key with link terms, which is valid only as a link.
+    /// Whether this is an access key with a link's password, download limit or upload limits. Such a key is valid only
+    /// as a link.
     const fn is_link_only(&self) -> bool {
         matches!(&self.method, AuthMethod::Key(ValidAccessKey { terms: Some(_), .. }))
     }
@@ -163,7 +166,8 @@ impl CallerCredential {
             Self::Token(hash) => Some(*hash),
             Self::Ticket { user, session } => query::session_by_id(store, *user, session, now.cluster)?,
             Self::Link(key, presented) => {
-                // Anybody who has the URL of a revoked link could import the ID and the secret in it.
+                // An imported key is never valid as a link. Otherwise anybody with the URL of a revoked link could take
+                // that URL over by importing the ID and the secret in it.
                 let active_key =
                     query::access_key(store, *key, now.cluster)?.filter(|active_key| !active_key.is_imported);
                 return Ok(verify_access_key(active_key, secret, now, presented));

@@ -51,12 +51,12 @@ pub struct Caller {
     lock_tokens: Vec<LockProof>,
     /// The request came through the S3 API.
     is_s3: bool,
-    /// The request claims to be signed with an imported key.
+    /// The request claims to be signed with an access key that was imported from another store.
     signs_with_imported: bool,
     attempt: SecretAttempt,
     /// Set by the first successful authentication, and reused by later steps of the request.
     cached_actor: Arc<OnceLock<CommandActor>>,
-    /// Set once an S3 request has been authorised.
+    /// Set once an S3 request has been authorised. Its *permit* lists the actions that the request needs on its bucket.
     permitted: Arc<OnceLock<AdoptedPermit>>,
 }
 
@@ -69,7 +69,8 @@ pub struct ClientConnection {
     pub address: Option<IpAddr>,
     /// The request's load shedding slot, which counts against the user after authentication.
     pub in_flight: Arc<OnceLock<RequestSlotClaim>>,
-    /// The client attributes that bucket policies can test. `None` for S3, whose permits carry more.
+    /// The client attributes that bucket policies can test. `None` for an S3 request, whose permit carries these and
+    /// further attributes.
     pub client: Option<Arc<ClientInfo>>,
 }
 
@@ -97,7 +98,8 @@ impl Caller {
         }
     }
 
-    /// The actor, once it is known. A permit can change it, so one that was found before the permit does not count.
+    /// The cache for the actor, on whose behalf changes are proposed. A permit can make the request run as the bucket's
+    /// owner, so an actor that was cached before the permit was adopted is not reused.
     fn cached_actor(&self) -> &OnceLock<CommandActor> {
         self.permitted.get().map_or(&self.cached_actor, |permitted| &permitted.actor)
     }
@@ -179,7 +181,7 @@ impl Caller {
     /// # Errors
     /// When the credentials are invalid, or are an access key.
     pub async fn session(&self) -> ApiResult<LoginSession> {
-        self.read_in_person(|_, session| Ok(session.clone())).await
+        self.read_with_session(|_, session| Ok(session.clone())).await
     }
 
     /// The caller's access key, if it uses one.
@@ -262,7 +264,7 @@ fn unauthenticated(by_key: bool) -> ApiError {
     ApiError::new(Code::Unauthenticated, detail)
 }
 
-/// A cluster that is being restored has no sessions.
+/// The error for a request that cannot be authenticated because the cluster is being restored and has no sessions yet.
 pub(crate) fn restoring() -> ApiError {
     ApiError::new(Code::Restoring, restored::RESTORING)
 }

@@ -17,8 +17,8 @@ const MAX_KEY_BYTES: usize = 250;
 /// minutes if copies must be rewritten.
 const GENERATED_KEY_TTL_MS: u64 = 10 * 60 * 1000;
 
-/// The namespaces of a client's idempotency keys. The beginnings of uploads have their own, because a client may send
-/// one key with every request of an upload, including the one that finishes it.
+/// The namespaces of a client's idempotency keys. Requests that begin an upload have separate namespaces, because a
+/// client may send the same key with every request of an upload, including the one that finishes it.
 #[derive(Clone, Copy)]
 pub(crate) enum IdempotencyNamespace {
     Changes,
@@ -170,8 +170,8 @@ impl OperationKey {
         }
     }
 
-    /// The key of a visit to a link. Visits by one visitor within the same hour, the lifetime of a pass, are one
-    /// operation.
+    /// The key of a visit to a link. Visits by one visitor within the same hour are one operation, and so count as one
+    /// download. An hour is also how long an admitted visitor stays admitted.
     pub(crate) fn for_visit(
         node: &DirectoryNode,
         link: AccessKey,

@@ -1,4 +1,5 @@
-//! Authorisation of S3 requests. Once a caller holds a permit, each of its reads and commits checks that permit again.
+//! Authorisation of S3 requests. A *permit* lists the actions that a request needs on its bucket. Once a caller holds a
+//! permit, each of its reads and commits checks again that those actions are allowed.
 
 use std::sync::{Arc, OnceLock};
 
@@ -35,8 +36,8 @@ impl Caller {
         self.connection.address
     }
 
-    /// The bucket that a name means to the caller, and the caller's user unless it is anonymous. Unless `is_current` is
-    /// set, a bucket that is found may reflect an older state. This grants no access.
+    /// Resolves a bucket name for the caller. Returns the bucket, and the caller's user id unless it is anonymous.
+    /// Unless `is_current` is set, a bucket that is found may reflect an older state. This grants no access.
     ///
     /// # Errors
     /// When there is no such bucket. Anonymous clients are refused instead, unless the name has been published: most
@@ -57,8 +58,8 @@ impl Caller {
         Ok(if is_current { self.read(find).await? } else { self.look(find).await?.1 }?)
     }
 
-    /// Checks a permit and returns it with `is_delegated` decided. An approval may reflect an older state, a refusal
-    /// does not.
+    /// Checks a permit, and returns it with `is_delegated` set if the request is to run as the bucket's owner. An
+    /// approval may be based on stale state, but a refusal is confirmed by a linearizable read.
     ///
     /// # Errors
     /// `Forbidden` if an action is not allowed; `NotFound` if the object is missing and the caller may know that.

@@ -53,7 +53,7 @@ impl Caller {
     }
 
     /// Like [`Self::read`], but requires a login session and rejects access keys.
-    pub(crate) async fn read_in_person<T: Send + 'static>(
+    pub(crate) async fn read_with_session<T: Send + 'static>(
         &self,
         query: impl FnOnce(&dyn ReadStore, &LoginSession) -> Result<T, Fault> + Clone + Send + Sync + 'static,
     ) -> ApiResult<T> {

@@ -27,7 +27,8 @@ impl Caller {
         node.secrets.require_data_key()?;
         let now = node.handle().cluster_time();
         let read_key = move |store: &dyn ReadStore| query::access_key(store, key, now);
-        // A hint is enough to find the secret. A key that was just created at another node needs a current read.
+        // This node's possibly stale state is enough to find the secret. If the key is missing there, use a
+        // linearizable read, because it may have just been created at another node.
         let active_key = match node.handle().read_hint(read_key).await? {
             Some(active_key) => Some(active_key),
             None => node.handle().read(read_key).await?,

@@ -1,8 +1,8 @@
 //! The text of a feed position, sealed with the cluster's data key (AES-256-GCM).
 //!
-//! A forged position would reveal changes from before its holder had access, and a readable one the activity in hidden
-//! parts of the tree. Each cursor has its own key, because a busy cluster issues more cursors than one key has safe
-//! random nonces.
+//! A forged position would reveal changes from before its holder had access. A readable position would reveal how much
+//! activity there is in hidden parts of the tree. Each cursor is encrypted with its own derived key, because a busy
+//! cluster issues more cursors than one key can safely encrypt with random nonces.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

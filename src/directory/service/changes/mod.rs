@@ -21,7 +21,8 @@ use ringmaster_domain::{ReadStore, command};
 /// events are outside the watched entry.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_millis(160);
-/// How long a poll can outlast its credentials or the quorum. It receives no changes meanwhile.
+/// How often a waiting poll checks its credentials and the quorum again. It may stay open this long after losing
+/// either, but receives no changes meanwhile.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a request skips events outside the watched entry before it returns an empty page with `more`.
 const MAX_SKIP: Duration = Duration::from_secs(1);
@@ -46,7 +47,7 @@ impl Caller {
     /// At most `limit` changes of an entry and below it. With a cursor, it waits up to `wait` for the first. `None` if
     /// the cursor has expired, or was not issued to this caller for this entry.
     ///
-    /// The request must hold no shedding slot: one is taken for each read.
+    /// The request must not already hold a slot of the load shedder, because this method acquires one for each read.
     ///
     /// # Errors
     /// When the cursor is malformed, the caller cannot list the entry, or too many requests are waiting.

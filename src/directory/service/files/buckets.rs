@@ -1,4 +1,5 @@
-//! Buckets: their creation, settings and cluster-wide names.
+//! Buckets: their creation, settings and names. A bucket name is resolved separately for each user. A bucket can also
+//! *publish* its name, which makes the name cluster-wide.
 
 use std::collections::BTreeSet;
 
@@ -73,7 +74,7 @@ impl Caller {
     /// # Errors
     /// When an object lock of this many milliseconds exceeds `s3.max_retention_days`.
     pub fn check_lock_period(&self, ms: u64) -> ApiResult<()> {
-        // A client computes its date with its own clock.
+        // Allow for clock skew, because the client computes the retention date with its own clock.
         let days = ms.saturating_sub(CLOCK_TOLERANCE_MS).div_ceil(LifecycleDay::REAL.ms);
         match self.node().settings.max_retention_days {
             Some(max) if days > u64::from(max) => Err(ApiError::invalid(format!(

@@ -1,4 +1,5 @@
-//! Entries by id and name with their POSIX attributes, as a mount uses them. All of it is refused at schema 1.
+//! Operations for mounts, which address entries by id and name and use their POSIX attributes. These operations need
+//! schema 2.
 
 use std::sync::Arc;
 

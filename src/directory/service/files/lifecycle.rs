@@ -25,8 +25,8 @@ impl Caller {
         Ok(preview.await??)
     }
 
-    /// A bucket's rules as this node has applied them, for announcing the expiry of an object that the caller has
-    /// already read or written. No permission is checked.
+    /// A bucket's rules according to this node's applied state. They are used to report the expiry date of an object
+    /// that the caller has already read or written, so no permission is checked.
     ///
     /// # Errors
     /// When the node cannot read its state.

@@ -17,12 +17,12 @@ use ringmaster_protocol::problem::Code;
 #[derive(Clone, Debug)]
 pub struct ObjectDeletion {
     pub at: PathRef,
-    /// Without one, a versioned bucket gains a delete marker.
+    /// The version to delete. If it is `None`, a versioned bucket gets a delete marker instead.
     pub version: Option<VersionId>,
     /// Applies to the named version, or else to the latest one.
     pub precondition: Option<Precondition>,
     pub bypass_governance: bool,
-    /// Makes the delete marker an imported one.
+    /// Set if the delete marker is imported from another store.
     pub origin: Option<ImportOrigin>,
 }
 
@@ -99,7 +99,8 @@ impl Caller {
                 })
             };
             return changed(match self.change(|user| delete(user, false)).await {
-                // Full disks take no delete markers, but a delete in a bucket without versioning must still work.
+                // While the directory's disks are full, a command that may add a delete marker is refused. Retry
+                // without a marker, so that deletion still works in a bucket without versioning.
                 Err(error) if error.code == Code::DirectoryFull => self.change(|user| delete(user, true)).await?,
                 outcome => outcome?,
             });
@@ -146,7 +147,7 @@ impl Caller {
         }
         match change {
             VersionChange::Tags(Tags(tags)) if !folder => self.set_tags(FileRef::Path(at), tags).await?,
-            // Every object is private.
+            // Before schema 2 every object is private, so removing its ACL changes nothing.
             VersionChange::Acl { acl: None } => {}
             _ => return Err(not_upgraded()),
         }

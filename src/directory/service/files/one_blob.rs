@@ -15,8 +15,8 @@ use ringmaster_domain::{
 };
 use ringmaster_protocol::problem::Code;
 
-/// A body up to this size is stored without a precheck, which costs a round among the nodes if this node has not yet
-/// applied the creation of the file.
+/// A body up to this size is stored without a precheck. The precheck would cost a linearizable read if this node has
+/// not yet applied the creation of the file.
 const UNCHECKED_BYTES: u64 = 256 << 10;
 
 /// Checks whether a user's change would be refused, before its body is read.
@@ -53,8 +53,9 @@ impl Caller {
         match is_retry {
             Ok(false) if length != Some(0) => {}
             Err(rejection) if self.idempotency_key().is_none() => return Err(rejection.into()),
-            // No copies are needed to get the first attempt's outcome, or to record a refusal under the key so that no
-            // delayed attempt takes effect after it.
+            // For a retry, a rejected change or an empty body, hash the body and propose without storing copies. A
+            // retry gets the first attempt's outcome. A rejection is recorded under the idempotency key, so that no
+            // delayed attempt can take effect later.
             _ => {
                 let failed = |error| body_error(upload_error(error, MAX_PATCH_BYTES));
                 let summary = hash_only(body, MAX_PATCH_BYTES).await.map_err(failed)?;
@@ -104,7 +105,8 @@ pub(super) fn body_too_large() -> ApiError {
     ApiError::new(Code::TooLarge, "the body of a patch is limited to 64 MiB: send several patches, or use a draft")
 }
 
-/// The upload's own message would name the limit for files.
+/// Replaces a `TooLarge` error, whose message states the size limit for files, with one that states the limit for
+/// patches.
 fn body_error(error: ApiError) -> ApiError {
     if error.code == Code::TooLarge { body_too_large() } else { error }
 }

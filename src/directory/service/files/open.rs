@@ -99,7 +99,7 @@ impl Caller {
         self.open_source(source, choose).await
     }
 
-    /// As [`Self::open`], for a draft.
+    /// As [`Self::open`], for a draft, which is a private working copy of a file.
     ///
     /// # Errors
     /// When the caller has no such draft, or no copy can be read.
@@ -224,8 +224,9 @@ impl Caller {
     }
 }
 
-/// The bytes of a blob never change, and its id is never reused. The content id alone is not enough: a cluster at
-/// schema 1 derives it from the idempotency key, so it can come back with other bytes.
+/// Whether two contents are known to have the same bytes. A blob never changes, and its id is never reused. The content
+/// id alone is not enough: a cluster at schema 1 derives it from the idempotency key, so it can be reused for different
+/// bytes.
 fn has_same_bytes(one: &ContentStat, other: &ContentStat) -> bool {
     (one.content_id, one.blob_id) == (other.content_id, other.blob_id)
 }

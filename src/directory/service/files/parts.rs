@@ -113,7 +113,7 @@ impl Caller {
             .await??)
     }
 
-    /// The upload, and all parts that have not yet been added to its content as pieces.
+    /// The upload, and all parts that have not yet been assembled into the resulting file.
     ///
     /// # Errors
     /// When there is no such upload.
@@ -167,8 +167,8 @@ impl Caller {
             let (attributes, purpose) =
                 (attributes.and_then(VersionAttributes::kept), target.map(|target| target.purpose(self.lock_tokens())));
             let commit_fields = || {
-                // The commit takes effect once by itself. It needs an operation only for lock tokens, and to say that
-                // new parent folders stay.
+                // The commit is idempotent without an `Operation`. It needs one only to carry lock tokens, or the flag
+                // that keeps newly created parent folders.
                 let commit_fields = self.finish_commit_fields(&self.fresh_operation_key(), actor.user, upload_id, None);
                 CommitFields {
                     operation: commit_fields.operation.filter(|it| it.keeps_parents || !it.shown.is_empty()),

@@ -1,4 +1,5 @@
-//! Changes of some bytes of a file, directly or through a draft.
+//! Patches, which change some bytes of a file. A patch applies either to the file itself or to a *draft*, which is a
+//! private working copy that is committed later.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use ringmaster_domain::terms::{FileRef, LockProof, NewExtent, Precondition};
 use ringmaster_domain::{Outcome, ReadStore, Schema, Version, command, query};
 use ringmaster_protocol::fs::HandleResponse;
 
-/// An [`ContentEdit`] whose body has not arrived yet.
+/// A [`ContentEdit`] whose body has not arrived yet.
 #[derive(Clone, Debug)]
 pub struct NewEdit {
     pub truncate: Option<u64>,

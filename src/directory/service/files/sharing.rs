@@ -82,7 +82,8 @@ impl Caller {
         self.change(|user| command::AnswerShare { user, file_id, accept }.into()).await.map(drop)
     }
 
-    /// The receiver's side of [`Self::unshare`]: the caller's own, or that of a group which the caller manages.
+    /// Gives up a share that the caller has received, or that a `group` which the caller manages has received. The
+    /// owner uses [`Self::unshare`] instead.
     ///
     /// # Errors
     /// When nothing was shared with the receiver there.

@@ -39,8 +39,9 @@ const MAX_PRECHECKS: u32 = 4;
 /// key. A larger file's key is retained as long as a client's.
 const SHORT_TTL_MAX_BYTES: u64 = 64 * 1024 * 1024;
 
-/// A receipt that `apply` never accepts. An otherwise valid command is rejected because of it, and that rejection is
-/// not final or recorded.
+/// A receipt (a file server's confirmation of a stored copy) that the state machine never accepts. It allows proposing
+/// a write that cannot take effect. If the command is otherwise valid, its rejection is not final and is not recorded
+/// under the idempotency key.
 pub(super) const INVALID_RECEIPT: Receipt =
     Receipt { server_id: ServerId(0), epoch: Epoch(0), copy_id: CopyId(0), received_at: ClusterTime(0) };
 
@@ -95,7 +96,8 @@ enum WriteAttempt {
         /// The bytes left in the quota of the tree's owner.
         quota_left: u64,
     },
-    /// The operation already has an outcome, so the body is only compared.
+    /// The operation already has an outcome, so the body is not stored. It is only hashed, to check that it matches the
+    /// first attempt's.
     Retry(Box<IdempotencyRecord>),
 }
 
@@ -319,8 +321,8 @@ impl<'a> AdmittedWrite<'a> {
                     None => Err(error),
                 }
             }
-            // The entry that begins a write of several extents has no operation, so its refusal is not recorded under
-            // the key.
+            // The log entry that begins a write of several extents carries no idempotency key, so its rejection must be
+            // recorded separately here.
             Err(error)
                 if caller.idempotency_key().is_some()
                     && !has_operation.load(Ordering::Relaxed)

@@ -1,12 +1,13 @@
 //! Resumable uploads, which arrive in consecutive requests. Data received before an interruption is kept, and any node
 //! can resume.
 //!
-//! An upload ends with its last byte, which makes a file of it. Its id is random. The idempotency record of its
-//! beginning maps the client's key to that id, and the record of its completion maps the id to the file. So a retry of
-//! any request finds out what happened, whatever has become of the file since, and has no second effect.
+//! The last byte of an upload commits it as a file. The upload's id is random. The idempotency record of the request
+//! that began it maps the client's key to that id, and the record of its completion maps the id to the file. A retry of
+//! any request therefore finds the original outcome and has no second effect, even if the file has changed since.
 //!
-//! Clients take an offset that equals the length for success. An upload that has all its bytes but is not a file
-//! therefore asks for its last byte again ([`resume_offset`]), and that byte retries the commit.
+//! Clients treat an offset that equals the length as success. An upload that has all its bytes but is not yet committed
+//! therefore reports an offset one byte short ([`resume_offset`]). When the client resends that byte, the commit is
+//! retried.
 
 use futures_util::future::BoxFuture;
 
@@ -79,8 +80,8 @@ impl Caller {
             self.check_length(length)?;
             let mut attributes = metadata.attributes();
             if self.node().handle().schema() < Schema::SECOND {
-                // A retry may reach a node of the previous release, which stores no headers and would see another
-                // request.
+                // Omit the headers. A retry may reach a node of the previous release, which stores no headers and would
+                // otherwise treat the retry as a different request.
                 attributes =
                     attributes.and_then(|declared| VersionAttributes { headers: Vec::new(), ..*declared }.kept());
             }
@@ -104,8 +105,8 @@ impl Caller {
         })
     }
 
-    /// Handles the body of a repeated beginning whose upload has all its bytes or has ended. The body is only compared
-    /// with those bytes, and an upload that is still open is finished.
+    /// Handles a retry of the request that began an upload, when the upload already has all its bytes or has ended. The
+    /// body is not stored, only compared with those bytes. An upload that is still open is then committed.
     ///
     /// # Errors
     /// When the body differs from the upload's bytes or is only a part of them, when the upload was abandoned, and when
@@ -247,7 +248,7 @@ impl Caller {
         })
     }
 
-    /// Takes an extent that may arrive before the upload has reached its offset, and appends it once the upload has.
+    /// Receives an extent that may arrive out of order, and appends it once all preceding bytes have arrived.
     ///
     /// # Errors
     /// When it is not a valid extent, the upload passes its offset or does not reach it in time, or has another hash
@@ -450,7 +451,7 @@ fn conflict(offset: u64) -> ApiError {
     ApiError::new(Code::OffsetConflict, format!("this upload is at byte {offset}: resume from that offset"))
 }
 
-/// The id and the expiry in the outcome of a beginning.
+/// Extracts the upload's id and expiry from the outcome of the command that began it.
 pub(super) fn started_upload(outcome: Outcome) -> ApiResult<(ContentId, WallTime)> {
     match outcome {
         Outcome::Upload { upload_id, expires_at, .. } => Ok((upload_id, expires_at)),

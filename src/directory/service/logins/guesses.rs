@@ -204,7 +204,8 @@ impl LoginThrottle {
             Some(pair) => history.at_known.current(Some(pair), max_wait, now),
             None => history.accounts.current(account.as_ref(), max_wait, now),
         };
-        // Other failures at a known address do not throttle a user until the account itself has failed there.
+        // At a known address, failed logins to other accounts do not throttle this account until one of its own logins
+        // has failed there.
         let is_exempt = pair.is_some() && account_tally.failures == 0;
         let address_tally = history.addresses.current(address.as_ref().filter(|_| !is_exempt), max_wait, now);
         for (by, tally, budget) in
@@ -239,8 +240,8 @@ impl LoginAttempt<'_> {
         }
     }
 
-    /// Records the result of a retry under an idempotency key. The original request contained a password, so the
-    /// response reveals whether the retry has the same one.
+    /// Records the result of a retry under an idempotency key. The response reveals whether the retry has the same
+    /// password as the original request, so a mismatch counts as a failed guess.
     pub(crate) fn finish_retry<T>(self, result: &ApiResult<T>, now: Instant) {
         if result.as_ref().is_err_and(|error| error.code == Code::IdempotencyKeyReused) {
             self.finish(false, now);

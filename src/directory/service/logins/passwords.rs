@@ -51,7 +51,8 @@ struct PasswordJob {
 }
 
 impl PasswordJob {
-    /// Does the work and sends its result. Returns whether it proved a password, or `None` if the caller has gone.
+    /// Does the work and sends its result. Returns whether a password was verified as correct, or `None` if the caller
+    /// has stopped waiting.
     fn run(self, memory: &mut Vec<Block>) -> Option<bool> {
         let Self { password, work } = self;
         match work {

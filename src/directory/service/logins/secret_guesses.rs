@@ -1,4 +1,4 @@
-//! Limits the guessing of imported secret keys, which can be as weak as passwords.
+//! Limits the guessing of secret keys that were imported from another store, which can be as weak as passwords.
 //!
 //! Failures are counted per pair of key and address, so guesses from elsewhere never block a client. The allowance
 //! refills at a fixed rate: a busy program that now and then signs a request wrongly must not run into ever longer
@@ -18,7 +18,7 @@ use ringmaster_listener::AddressBlock;
 const REFILL_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct SecretKeyThrottle {
-    /// The refill time that a pair may have outstanding and still try.
+    /// A pair of key and address may make another attempt if all its failures will be forgiven within this time.
     allowance: Duration,
     /// When all failures of a pair will be forgiven.
     cleared_at: Mutex<BoundedMap<KeyAndAddress, Option<Instant>>>,
@@ -36,7 +36,8 @@ impl SecretKeyThrottle {
     /// Records the result of a comparison. Returns the time to wait if the request must be refused, whatever that
     /// result was.
     ///
-    /// The decision follows the comparison under one lock, so concurrent guesses gain nothing.
+    /// The limit is checked and updated under one lock, after the secret has been compared, so concurrent guesses
+    /// cannot exceed it.
     pub(crate) fn record(
         &self,
         key: AccessKey,

@@ -11,7 +11,7 @@ use ringmaster_domain::{AccessKey, Command, Sha256, command};
 
 /// After this time, a use that is still unrecorded is proposed again.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Further uses are not recorded until the next window.
+/// The most credentials whose use is recorded in one window. Further uses are not recorded until the next window.
 const MAX_PER_WINDOW: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -68,7 +68,8 @@ impl DirectoryNode {
     }
 }
 
-/// Why `min_copies` keeps the copies on a draining server where they are, with what to do.
+/// If `min_copies` prevents the copies from moving off a draining server, returns a message with the reason and the
+/// remedy.
 fn too_few_machines(ring: &RingSnapshot, server: &Server) -> Option<String> {
     (server.state == ServerState::Draining && !ring.redundancy().can_write_at_minimum()).then(|| {
         format!(

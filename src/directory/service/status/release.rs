@@ -1,7 +1,7 @@
-//! Whether the operator may give up an empty file server.
+//! Decides whether an empty file server may be reported as drained, or be removed.
 //!
-//! The operator may erase the disk of a server that is reported as drained or removed, so either report needs the same
-//! evidence as an erasure.
+//! The operator may then erase its disk, so both need the same confirmation by a quorum of directory nodes as deleting
+//! stored data. A *blocker* is a reason why the server must be kept.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

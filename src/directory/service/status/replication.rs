@@ -62,7 +62,8 @@ fn describe(
     job: &RepairJobStatus,
     now: ClusterTime,
 ) -> ReplicationResponse {
-    // The counters also know the copies that a drain moves, and those that are not measured yet.
+    // The redundancy scan omits the copies that a drain moves, and may be out of date. In those cases, also consider
+    // the backlog counters.
     let is_measured = redundancy.is_current && maintenance.to_move == 0;
     let bytes_left = redundancy.bytes_to_copy.max(if is_measured { 0 } else { maintenance.bytes_left });
     let is_copying = job.bytes_per_second > 0 && bytes_left > 0;

@@ -96,7 +96,8 @@ impl DirectoryNode {
     }
 }
 
-/// Whether this node's state has the server as drained, by counters that are not being recounted.
+/// Whether the server is drained according to this node's state. False while the server's counters are being
+/// recomputed.
 fn is_drained(server: &Server) -> bool {
     server.is_drained() && server.is_empty()
 }

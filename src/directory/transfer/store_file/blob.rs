@@ -1,4 +1,6 @@
-//! Places one blob, writes it to its file servers, and commits the log entry that references it.
+//! Places one blob, writes it to its file servers, and commits the log entry that references it. The entry carries a
+//! *receipt* for each copy, which is the file server's confirmation that it stores the copy. A receipt becomes stale if
+//! it is too old or its server's state has changed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -245,8 +247,10 @@ impl BlobWriter<'_> {
 
     /// Frees the copies of a refused commit, so that they do not become orphans. Best effort.
     ///
-    /// After a final rejection no late retry of the proposal can reference them, but an earlier attempt whose response
-    /// was lost may have. After any other rejection a retry can still succeed, so the log has to order the two.
+    /// After a final rejection, no late retry of the proposal can reference the copies, but an earlier attempt whose
+    /// response was lost may have done so. They are therefore deleted only if a quorum confirms that they are unused.
+    /// After any other rejection a retry can still succeed, so they are marked as garbage by a command, which the log
+    /// orders relative to that retry.
     fn release_refused(&self, blob: &WrittenBlob, copies: &[StoredCopy], rejection: &Rejection) {
         if rejection.kind.is_final() { self.discard_if_unused(blob, copies) } else { self.condemn(blob, copies) }
     }
@@ -313,7 +317,7 @@ impl BlobWriter<'_> {
             })
         };
         task::spawn(async move {
-            // The local state usually has the record, which saves a round among the nodes.
+            // The local state usually has the record, which saves a linearizable read.
             if matches!(node.handle().read_hint(is_recorded.clone()).await, Ok(false))
                 && matches!(node.handle().read(is_recorded).await, Ok(false))
             {

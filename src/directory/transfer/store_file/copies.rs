@@ -178,8 +178,9 @@ enum CopyShortfall {
 }
 
 impl CopyShortfall {
-    /// `apply` counts the same way: as many copies as the policy asks for, or as there are servers that take files,
-    /// on at least `min_copies` machines.
+    /// Why `copies` are not enough for a commit; `None` if they are. The state machine applies the same rule: a write
+    /// needs as many copies as the policy asks for, or one per eligible server if that is fewer, on at least
+    /// `min_copies` machines.
     fn of(copies: &[StoredCopy], ring: &RingSnapshot, full_servers: &FullServers) -> Option<Self> {
         let eligible = ring.servers.iter().filter(|server| server.is_eligible());
         let wanted = usize::try_from(ring.copies).unwrap_or(usize::MAX);

@@ -5,9 +5,10 @@
 //! ```
 //!
 //! The log also holds the hash state, so another node can resume after any extent. File servers can fail during an
-//! upload of hours, so all extents are checked before the final entry, with a wait for the repair of under-replicated
-//! ones. The client does not wait for a server in its grace period. `FinishUpload` carries the loss counter that the
-//! check saw, and is rejected if copies were lost since.
+//! upload of hours, so all extents are checked before the final entry, and the check waits for the repair of
+//! under-replicated ones. It does not wait if the missing copy's server is expected back soon. The cluster keeps a
+//! *loss counter*, which rises when copies are lost. `FinishUpload` carries the value that the check saw, and is
+//! rejected if copies were lost since.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -57,8 +58,8 @@ impl BeginUploadParams {
     }
 }
 
-/// Begins the upload of a single request, or finds the one of that id. It needs no operation: it has no visible effect,
-/// and its `FinishUpload` carries the request's.
+/// Begins an upload whose data arrives in a single request, or finds the existing upload with that id. It needs no
+/// idempotency key, because it has no visible effect and the final `FinishUpload` carries the request's key.
 pub(super) async fn begin_upload(
     node: &SharedNode,
     actor: &CommandActor,

@@ -214,7 +214,8 @@ impl MultipartAssembler<'_> {
             purpose: self.purpose.clone(),
             attributes: self.attributes.clone(),
         };
-        // The command checks locks, and only an operation can carry the request's tokens.
+        // The command checks locks, and the request's lock tokens can only be sent in an `Operation`. Attach one only
+        // if there are tokens.
         let operation = (self.commit_fields)().operation.filter(|operation| !operation.shown.is_empty());
         match self.propose(operation, command.into()).await? {
             Ok(_) => Ok(Some(())),

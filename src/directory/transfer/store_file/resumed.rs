@@ -63,7 +63,8 @@ pub(crate) async fn receive(
         has_ended: false,
         remainder: Vec::new(),
     };
-    // A needless proposal would conflict with the next extent of a parallel upload.
+    // Propose only if there are leftover bytes or a new length to record. A needless proposal would conflict with an
+    // extent that the client is sending in parallel.
     let needs_proposal = match source.send_next().await? {
         Some(first) => {
             upload = append_extents(node, upload, first, &mut source).await.map_err(as_offset_conflict)?;
@@ -98,7 +99,7 @@ pub(crate) async fn receive(
 /// The extents in one request of a resumable upload. All but the file's last one are multiples of a SHA-256 block.
 struct ResumedExtentSource<'a, 'body> {
     writer: BlobWriter<'a>,
-    /// It never fails: an interruption looks like its end.
+    /// The request body. An interruption ends the stream without an error.
     body: SectionedBody<'a, BoxStream<'body, Result<Bytes, String>>>,
     extent_bytes: u64,
     /// The size of the file, if it was declared.

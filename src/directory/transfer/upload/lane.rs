@@ -99,7 +99,7 @@ impl UploadLane {
             call => call,
         };
         if let Some(input) = self.input.take() {
-            // A call that has ended reports why in place of its receipt.
+            // Sending fails if the call has already ended. `receipt` then reports the call's error.
             let _ = input.digests.send(digests);
         }
     }

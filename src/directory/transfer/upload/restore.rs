@@ -14,8 +14,8 @@ use ringmaster_domain::{BlobId, CopyId};
 const BASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout grows by one second per this many bytes, the rate at which a slow disk writes and reads back.
 const BYTES_PER_SECOND: u64 = 20 * 1024 * 1024;
-/// Caps the timeout, because the client is waiting and receipts age. The repair job creates any copy that is still
-/// missing.
+/// Caps the timeout, because the client is waiting and the file servers' receipts for the existing copies expire. The
+/// repair job creates any copy that is still missing.
 const MAX_TIMEOUT: Duration = Duration::from_secs(300);
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -77,7 +77,8 @@ pub async fn restore_copies(
     restored
 }
 
-/// Copies to `to`, replacing any copy left there by a dropped lane, because that lane may still delete it by id.
+/// Copies the blob to `to`. If a failed upload stream left a copy there, that copy is replaced and not reused, because
+/// the stream's cleanup may still delete it by id.
 async fn copy(
     blobs: &Arc<dyn BlobClient>,
     to: &ServerAddress,

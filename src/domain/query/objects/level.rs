@@ -50,7 +50,8 @@ impl ListedChild {
     }
 }
 
-/// The remaining deleted names of a directory. Their table is in the order of object keys already.
+/// The deleted names of a directory that remain to be listed: files hidden by a delete marker, and directories that
+/// hold only such files. Their table is already in the order of object keys.
 struct DeletedNameScan {
     /// Where the next scan begins; `None` after the last one.
     from: Option<Vec<u8>>,

@@ -1,4 +1,4 @@
-//! The table keys of sessions, identities and access keys.
+//! The table keys of sessions, identities and access keys. Numbers in parentheses are lengths in bytes.
 
 use super::{damaged_key, read_digest, split_u64};
 use crate::rows::OidcIdentity;

@@ -1,4 +1,4 @@
-//! The keys of `Expiries`.
+//! The keys of the table `Expiries`, which queues locks, sessions and other expiring items by kind and expiry time.
 
 use super::{
     access_key, damaged_key, garbage, hold, lock, meta, operation, pair, pin, read_access_key, read_digest,
@@ -55,7 +55,8 @@ pub(crate) enum ExpiryClass {
 }
 
 impl ExpiryClass {
-    /// The most urgent first: other work waits for locks and holds to expire.
+    /// All classes, the most urgent first. Locks and backup holds come early because they block other work until they
+    /// expire.
     pub(crate) const ALL: [Self; 16] = [
         Self::Locks,
         Self::Leases,

@@ -1,4 +1,5 @@
-//! Rows of `Meta`. Keys that start with `raft.` are `consensus`'s.
+//! The keys of the table `Meta`, which holds the cluster's counters, cursors and flags. Keys that start with `raft.`
+//! belong to the `consensus` crate.
 
 pub(crate) const CLUSTER: &[u8] = b"cluster";
 pub(crate) const CLUSTER_TIME: &[u8] = b"cluster_time";
@@ -6,9 +7,9 @@ pub(crate) const SCHEMA: &[u8] = b"schema_version";
 pub(crate) const NEXT_FILE_ID: &[u8] = b"next_file_id";
 pub(crate) const NEXT_USER_ID: &[u8] = b"next_user_id";
 pub(crate) const NEXT_SERVER_ID: &[u8] = b"next_server_id";
-/// The counter of the generation that last recovered the state. From schema 2 on.
+/// The generation counter, as set by the latest disaster recovery. From schema 2 on.
 pub(crate) const GENERATION: &[u8] = b"generation";
-/// The last fence that was issued.
+/// The last fencing number that was issued for a lock.
 pub(crate) const FENCE: &[u8] = b"fence";
 /// The last processed key of `Expiries`, for each class.
 pub(crate) const LOCKS_EXPIRED_THROUGH: &[u8] = b"expired_through.locks";
@@ -31,7 +32,7 @@ pub(crate) const FEEDS_EXPIRED_THROUGH: &[u8] = b"expired_through.feeds";
 pub(crate) const AUDIT: &[u8] = b"audit";
 /// Incremented whenever copies may have become invalid.
 pub(crate) const LOSSES: &[u8] = b"losses";
-/// The position of `Reap`, as a key of `Names`.
+/// The key in `Names` up to which the `Reap` command has removed permanently deleted entries.
 pub(crate) const REAPED_THROUGH: &[u8] = b"reaped_through";
 /// A lower bound of the keys in `Dead`.
 pub(crate) const DEAD_FROM: &[u8] = b"dead_from";
@@ -50,7 +51,7 @@ pub(crate) const SAFE_MODE: &[u8] = b"safe_mode";
 pub(crate) const EVIDENCE: &[u8] = b"safe_mode.evidence";
 /// The highest log position that each file server may have been sent. From schema 3 on.
 pub(crate) const SENT_POSITIONS: &[u8] = b"safe_mode.sent_positions";
-/// Where ids continued after the latest recovery, restore or rollback. From schema 3 on.
+/// The value from which id allocation resumed after the latest recovery, restore or rollback. From schema 3 on.
 pub(crate) const ID_FLOOR: &[u8] = b"id_floor";
 /// When a backup last read the index. From schema 3 on.
 pub(crate) const LAST_BACKUP: &[u8] = b"last_backup";

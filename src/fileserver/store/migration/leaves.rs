@@ -1,5 +1,5 @@
-//! Format 1 had `blobs/ab/cd/` where `blobs/ab/c/` is. Its files are renamed before anything is served; no byte is
-//! copied.
+//! Migrates the directory layout of format 1, `blobs/ab/cd/`, to the current `blobs/ab/c/`. The files are renamed
+//! before anything is served, and no data is copied.
 
 use std::path::Path;
 

@@ -3,7 +3,8 @@
 //!
 //! 1. `leaves`: the files of format 1 move to their directories, before anything is served.
 //! 2. `small`: small copies are moved into packs, while the server is running.
-//! 3. `trailers`: the other copies of formats 1 and 2 get trailers. Until then `sidecars` serves them.
+//! 3. `trailers`: the other copies of formats 1 and 2 keep their checksums in a second file, the *sidecar*. These are
+//!    moved to a trailer at the end of the data file. Until then `sidecars` serves those copies.
 //!
 //! Nothing outside this folder knows what a sidecar is.
 

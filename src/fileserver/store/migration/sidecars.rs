@@ -59,7 +59,7 @@ impl BlobStore {
     ) -> Result<Option<CopyFileHandle>, BlobStoreError> {
         let Some(sidecar) = self.open_sidecar(blob_id).transpose() else { return Ok(None) };
         let data = self.open_data(blob_id)?;
-        // The data may be that of a new copy, unless the sidecar is still there.
+        // If the sidecar was removed meanwhile, the data file that was just opened may belong to a new copy.
         if matches!(fs::try_exists(self.sidecar(blob_id)), Ok(false)) {
             return Ok(None);
         }

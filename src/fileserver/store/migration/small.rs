@@ -68,7 +68,8 @@ impl BlobStore {
     fn copy_to_pack(self: &Arc<Self>, blob_id: BlobId) -> Result<Option<PackSyncOutcome>, BlobStoreError> {
         self.packs.wait_for_blob(blob_id);
         match self.read_file(blob_id).and_then(|reader| Ok((reader.record(), reader.read_to_end()?))) {
-            // Either copy may be the recorded one. The directory erases the other.
+            // The pack holds a different copy of this blob. Keep both, because only the directory knows which one it
+            // references. It deletes the other.
             Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {}
             // Write the copy even if it is already packed, because that record may never have been read back.
             Ok((record, bytes)) if sha256(&bytes) == record.sha256 => return self.packs.put(&record, &bytes).map(Some),

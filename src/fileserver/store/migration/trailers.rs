@@ -1,4 +1,5 @@
-//! Converts sidecars into trailers, one copy at a time, while the server is running. The data is not moved.
+//! Moves the checksums of large copies from a separate file (the sidecar) to the end of the data file (the trailer),
+//! one copy at a time, while the server is running. The data is not moved.
 //!
 //! The copy is verified; the trailer is appended, synced and read back; then the sidecar is removed. A trailer from an
 //! earlier attempt is rewritten, because it may not be synced. The shard's lock is not held meanwhile: after a

@@ -1,4 +1,5 @@
-//! Compaction and scrubbing of pack segments.
+//! Compaction and scrubbing of pack segments, the append-only files that hold small copies. A segment with unreadable
+//! parts is *retained*, which means that it is not deleted until an operator *releases* it.
 
 use std::collections::BTreeSet;
 
@@ -62,12 +63,12 @@ impl PackStore {
         let has_examined = self.examine_segments(&numbers, &mut damaged)?;
         let is_scarce = space.free < space.total / SCARCE_SPACE_DIVISOR;
         let eighths = if is_scarce { SCARCE_COMPACT_BELOW_EIGHTHS } else { COMPACT_BELOW_EIGHTHS };
-        // A copy that is moved past an unread record would overrule it, although that may be a newer copy of its blob.
-        // A retained segment may never become readable, so it holds up compaction only until it is released or space is
-        // scarce.
+        // The last record of a blob wins. Moving a copy past a segment that is not fully indexed could therefore
+        // override a newer copy in that segment, so only later segments are compacted. A retained segment may never
+        // become readable, so it holds up compaction only until it is released or space is scarce.
         let unread = self.newest_unread(&numbers, !is_scarce);
         let threshold = segment_bytes() / 8 * eighths;
-        // Use the deletion reserve only for a move that can finish within it.
+        // The disk space that is reserved for deletions may be used only for a move that can finish within it.
         let reserve = reserve::target_size(space);
         let fits_in_reserve = |live: &SegmentUsage| live.length <= reserve / 4;
         let headroom = if is_reserve_held { margin() } else { reserve };
@@ -75,8 +76,8 @@ impl PackStore {
         let through = self.index.through();
         for segment in numbers.into_iter().filter(|segment| *segment < through) {
             let live = self.index.live(segment);
-            // Emptying a retained segment frees no space, and its unread part may replace the copies that would be
-            // moved.
+            // Skip retained segments. Emptying one frees no space, and its unreadable part may hold newer records for
+            // the copies that would be moved.
             let is_wanted = (live.length < threshold || self.must_be_emptied(segment)) && !self.is_retained(segment);
             if live.copies > 0
                 && ((is_wanted && Some(segment) > unread) || self.is_released(segment))

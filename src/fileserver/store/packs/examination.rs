@@ -88,7 +88,8 @@ impl PackStore {
         Ok(self.newest_unread(&self.segments.numbers()?, true) >= Some(segment))
     }
 
-    /// The newest segment that may hold records which the index lacks. Retained ones count only `with_retained`.
+    /// The newest segment that may hold records which the index lacks. Retained segments are considered only if
+    /// `with_retained` is set.
     pub(super) fn newest_unread(&self, numbers: &[u32], with_retained: bool) -> Option<u32> {
         numbers
             .iter()
@@ -182,7 +183,8 @@ impl PackStore {
         self.findings().is_complete |= due.is_empty();
         for &segment in &due {
             self.examine(segment);
-            // An older version of the file has the right length, but lacks the last record.
+            // The file may have been replaced by an older version, which has the right length but lacks the last
+            // record. A scrub then reports the missing copies.
             let live = self.index.live(segment);
             if let Some(known) = live.coverage.filter(|_| live.copies > 0)
                 && !self.segments.has_record_at(SegmentPosition { segment, offset: known.last as u32 })
@@ -255,7 +257,8 @@ impl PackStore {
 
     /// Returns why the segment has to be retained, if it has to be.
     fn read_unknown_part(&self, segment: u32, state: SegmentFileState) -> Result<Option<&'static str>, BlobStoreError> {
-        // A row of an earlier release has only its count, which is explicit too.
+        // Index rows from an earlier release do not say how much of the segment was seen, so their stored count of
+        // copies is trusted.
         let Some(known) = self.index.live(segment).coverage else { return Ok(None) };
         let mut found = if known.has_gaps() { SegmentCoverage::default() } else { known };
         let (mut records, mut has_bad_record) = (Vec::new(), false);
@@ -276,8 +279,9 @@ impl PackStore {
             let file = self.segments.open_segment(segment)?.ok_or(BlobStoreError::Missing)?;
             self.segments.sync(&file, segment)?;
             observe(|| FileReliedOn(self.segments.path(segment)));
-            // A later segment may record the deletion of a recovered copy. The directory can adopt that copy, and a
-            // rebuilt index would lose it unless it is written again.
+            // A later segment may record the deletion of a copy that is recovered here. The directory may start using
+            // that copy, but a rebuild of the index would apply the deletion. Mark the segment, so that compaction
+            // writes its copies again after that record.
             self.index.begin_recovery(&self.segments, segment)?;
             records
                 .chunks(records_per_write())
@@ -289,7 +293,8 @@ impl PackStore {
         let coverage = if has_new_records { found } else { known };
         let is_accepted = known.stamp == state.stamp && !has_new_records;
         let is_damaged = has_bad_record || scan.has_stray_bytes || coverage.has_gaps();
-        // A crash can leave one step of zeros before the first record is written.
+        // Segments are zero-filled in steps, so a crash before the first record can leave up to one step of zeros. A
+        // longer file without records is suspicious.
         let is_blank = coverage.length == 0 && state.length > step_bytes();
         let problem = if scan.has_read_errors {
             Some("the disk reports read errors")

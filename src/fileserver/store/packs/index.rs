@@ -373,7 +373,8 @@ impl PackIndex {
         let known = self.summary().through;
         let db = open_database(&self.dir, PackIndexAccess::ReadOnly).ok()?;
         let summary = PackIndexSummary::read(&*db).ok()?;
-        // Of this process's writes, the index lacks only unacknowledged ones.
+        // If the database has reached the position that this process knew, it lacks only writes that were never
+        // acknowledged. Otherwise check that the segments hold no new copy after its position.
         let is_known = |copy: &CopyRecord| {
             get(&*db, copy.blob_id).is_ok_and(|row| row.is_some_and(|row| row.head.copy.copy_id == copy.copy_id))
         };

@@ -95,8 +95,8 @@ impl PackStore {
         let segments = SegmentFiles::open(dir, new_salt, fence.clone())?;
         let first_recent_segment = segments.first_recent_segment(CRASH_WINDOW_SECONDS)?;
         let index = PackIndex::open(dir.join("index"), &segments)?;
-        // Skip the numbers of missing segments too, because everything before the last indexed position counts as
-        // finished.
+        // New segments must not reuse the numbers of missing ones either, because every segment before the last indexed
+        // position counts as finished.
         let numbers = segments.numbers()?;
         let newest = numbers.last().copied().unwrap_or(0).max(index.through()).max(newest::read(dir));
         let packs = Self {
@@ -134,7 +134,8 @@ impl PackStore {
         self.add(&PackRecordHeader { kind: PackRecordKind::Stored, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
 
-    /// As [`Self::put`], for the copy that is already here. A start on a full disk can do without such a record.
+    /// As [`Self::put`], but rewrites a copy that is already packed. The record is marked as `Moved`, so that a server
+    /// that starts on a full disk and cannot index it still serves the copy from its old position.
     pub(super) fn put_again(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<PackSyncOutcome, BlobStoreError> {
         self.add(&PackRecordHeader { kind: PackRecordKind::Moved, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
@@ -225,7 +226,8 @@ impl PackStore {
         self.index.take_total_bytes()
     }
 
-    /// The unpacked copies stored after `first_ms`, or within the crash window before the last one stored by then.
+    /// The unpacked copies that a crash before `first_ms` may have damaged. Takes the last copy stored up to
+    /// `first_ms`, and returns all copies stored from `CRASH_WINDOW_SECONDS` before it onwards.
     pub(super) fn recent_files(&self, first_ms: u64) -> Result<Vec<BlobId>, BlobStoreError> {
         self.index.recent_files(&self.segments, first_ms, CRASH_WINDOW_SECONDS * 1000)
     }

@@ -1,8 +1,8 @@
 //! `packs/newest`: a format byte, the highest segment number that was ever used, and its complement as a check.
 //!
-//! The segments and the index tell that too, but a server may start without either, as during an unfinished restore. If
-//! it then reused numbers, the restored segments would overwrite or overrule newer records. The file matters only then,
-//! so a failure to read or write it stops nothing.
+//! The number can also be derived from the segment files or the index, but a server may start without either, as during
+//! an unfinished restore. If it then reused numbers, the restored segments would overwrite or override newer records.
+//! The file matters only in that case, so a failure to read or write it is not fatal.
 
 use std::io;
 use std::path::Path;

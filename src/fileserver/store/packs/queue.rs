@@ -55,7 +55,8 @@ struct PackSyncGroup {
 
 impl PackStore {
     fn queue(&self) -> MutexGuard<'_, PackWriteQueue> {
-        // A record is queued only after it is written, and unqueued bytes are overwritten.
+        // A panic under this lock leaves the queue consistent: a record is queued only after it is written, and the
+        // next record overwrites bytes that were never queued.
         self.queue.lock()
     }
 
@@ -77,8 +78,8 @@ impl PackStore {
         self.queue().inherited
     }
 
-    /// Continues after `segment` if it is newer than all known ones, which means that it was restored. Does nothing
-    /// while records are unsynced, because their segment is not finished.
+    /// If `segment` is newer than all known segments, its file was restored, and new records go to a segment after it.
+    /// Does nothing while records are unsynced, because their segment is not finished.
     pub(super) fn inherit(&self, segment: u32) {
         let mut queue = self.queue();
         if segment > queue.newest && queue.records.is_empty() && !queue.is_syncing {
@@ -206,7 +207,8 @@ impl PackWriteQueue {
             Some(current) => current,
             None => {
                 let mut segment = self.newest + 1;
-                // A segment that the index never knew may have been put back since the start.
+                // Skip numbers that are taken: a segment file that the index does not know may have been restored since
+                // the start.
                 while segments.state(segment)?.is_some() {
                     segment += 1;
                 }

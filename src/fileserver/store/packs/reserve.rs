@@ -40,8 +40,8 @@ pub(super) fn target_size(space: &UsableDiskSpace) -> u64 {
 }
 
 /// Whether a file holds a reserve of `bytes`. Half is enough, because the size of a ZFS dataset, and with it
-/// [`target_size`], varies. The length counts too: only filling raises it, and ZFS reports written blocks some seconds
-/// late.
+/// [`target_size`], varies. The file's length is accepted in place of its allocated blocks, which ZFS reports some
+/// seconds late. That is safe because only writing data increases the length.
 fn occupies(metadata: &Metadata, bytes: u64) -> bool {
     // `st_blocks` counts units of 512 bytes.
     metadata.len().max(metadata.blocks() * 512) >= bytes / 2

@@ -10,8 +10,8 @@ use ringmaster_platform::fs::{self, DirEntry, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::simulation::tuned;
 
-/// Zero fill is written in pieces of this size. Linux keeps a single write in one folio, and walks the whole folio for
-/// each record and each sync.
+/// Zeros are written in pieces of this size. Linux caches a single write in one folio (a group of pages) and walks the
+/// whole folio for each record and each sync, so larger pieces would slow those down.
 static ZEROS: [u8; 16 * 1024] = [0; _];
 /// The unit that a disk reads, and so the amount lost to one read error.
 const SECTOR_BYTES: usize = 4096;
@@ -233,8 +233,9 @@ impl SegmentFiles {
         names.sync()
     }
 
-    /// Whether no copy was stored after `place`. A moved copy that `is_known` still exists at its old position, and a
-    /// deleted copy that reappears is deleted again.
+    /// Whether no new copy was stored after `place`. Two kinds of record are safe to ignore: the move of a copy that
+    /// `is_known`, because it still exists at its old position, and a deletion, because a copy that reappears is
+    /// deleted again.
     pub(super) fn has_no_new_copies_after(
         &self,
         place: SegmentPosition,

@@ -16,7 +16,8 @@ use ringmaster_types::simulation;
 /// The simulated process whose disk the caller must use.
 ///
 /// # Errors
-/// In the simulator but outside any process, as in a late destructor, which must not reach the real disk.
+/// If the simulator is running but the caller is outside any simulated process, as a late destructor may be. Such a
+/// caller must not reach the real disk.
 #[inline]
 pub(super) fn simulated() -> io::Result<Option<Arc<dyn SimulatedHost>>> {
     match host::current() {

@@ -129,7 +129,8 @@ impl File {
         }
     }
 
-    /// The simulator identifies a sync by the location of its caller, so that a trial can leave it out.
+    /// Syncs data and metadata. The simulator identifies each sync by the location of its caller, so that a test can
+    /// skip that sync.
     #[track_caller]
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.0 {

@@ -1,7 +1,7 @@
 //! Runs the work of one disk on threads of its own.
 //!
-//! A disk that hangs blocks every thread that touches it, and then every thread that waits for a lock of those. With a
-//! runtime for each disk, these are never the threads of another disk or of a directory node.
+//! A disk that hangs blocks every thread that accesses it, and then every thread that waits for a lock that one of them
+//! holds. With a separate runtime for each disk, the threads of other disks and of a directory node are not affected.
 
 #![allow(clippy::disallowed_methods, reason = "this module starts the threads that others may not")]
 

@@ -12,7 +12,7 @@ pub(super) fn pattern(text: &str, syntax: PatternSyntax) -> PolicyParseResult<Po
         .ok_or_else(|| format!("{text:?} has an unsupported variable: use ${{aws:username}} or ${{aws:userid}}"))
 }
 
-/// `variables` is whether the policy's version has them.
+/// `variables` is true if the policy's `Version` supports variables such as `${aws:username}`.
 pub(super) fn compile(block: PolicyJsonValue, variables: bool) -> PolicyParseResult<Vec<PolicyCondition>> {
     let mut conditions = Vec::new();
     for (operator, keys) in block.object("Condition")? {

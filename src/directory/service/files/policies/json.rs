@@ -6,7 +6,8 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// Policy, statement list, statement, condition block, operator, value list.
+/// The deepest nesting in the policy grammar. The levels are the policy, the statement list, a statement, its condition
+/// block, an operator and a value list.
 const MAX_DEPTH: usize = 6;
 
 /// The error is a sentence for the policy's author.

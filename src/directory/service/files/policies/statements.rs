@@ -111,7 +111,7 @@ fn check_denial(statement: &PolicyStatement, bucket: &str) -> PolicyParseResult<
     }
     let has_bucket = statement.resources.iter().any(|resource| iam::may_match_bucket(resource, bucket));
     let has_objects = statement.resources.iter().any(|resource| match &resource.parts[..] {
-        // No key is empty.
+        // Object keys are never empty, so a resource that ends with the bucket's slash matches no object.
         [PatternPart::Text(text)] => text.split_once('/').is_some_and(|(_, key)| !key.is_empty()),
         parts => parts.iter().any(|part| match part {
             PatternPart::Text(text) => text.contains('/'),

@@ -72,8 +72,8 @@ impl PackIndex {
         }
     }
 
-    /// Reopens the database if it still refuses writes since [`Self::update_file_rows`] failed. Nothing else would on a
-    /// server that stores no small copies. Call it when the disk has just accepted a write.
+    /// Reopens the database if it has refused writes since [`Self::update_file_rows`] failed. On a server that stores
+    /// no small copies, no other operation would reopen it. Call this when the disk has just accepted a write.
     pub(in super::super) fn resume_writes(&self, segments: &SegmentFiles) {
         // The row is absent while the store is open, so this write changes nothing.
         if self.has_failed_write.swap(false, Ordering::Relaxed)
@@ -111,7 +111,8 @@ impl PackIndex {
         result.inspect_err(|error| tracing::debug!(%error, "an optional update of the index was not stored")).ok()
     }
 
-    /// The unpacked copies stored after `first_ms`, or at most `before_ms` before the last one stored by then.
+    /// Finds the last unpacked copy stored up to `first_ms`, and returns all unpacked copies stored from `before_ms`
+    /// milliseconds before it onwards.
     pub(in super::super) fn recent_files(
         &self,
         segments: &SegmentFiles,

@@ -80,7 +80,7 @@ fn replay(
                  records: Vec<(SegmentPosition, PackRecordHeader)>|
      -> Result<(), PackIndexOpenError> {
         FileServerRarePath::RecordsReplayed.reached();
-        // This process may still be writing to the segment.
+        // Sync again before each batch, because this process may have appended to the segment since the first sync.
         if !FileServerBug::NoReplaySync.is_injected() {
             segments.sync(&file, segment)?;
         }

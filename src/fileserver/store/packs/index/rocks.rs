@@ -89,7 +89,7 @@ fn classify(error: rocksdb::Error) -> PackIndexDbError {
     let is_mentioned = |errno: &Errno| message.contains(&describe(*errno));
     let is_damage = kind == ErrorKind::Corruption || [Errno::IO, Errno::NOENT].iter().any(is_mentioned);
     let errno = match kind {
-        // The database was opened read-only.
+        // A write to a read-only database. It is opened that way only on a full disk, so report a full disk.
         ErrorKind::NotSupported => Some(Errno::NOSPC),
         _ => [Errno::NOSPC, Errno::DQUOT, Errno::ROFS, Errno::MFILE, Errno::NFILE].into_iter().find(is_mentioned),
     };

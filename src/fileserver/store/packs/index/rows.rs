@@ -62,7 +62,8 @@ pub(in super::super) struct SegmentCoverage {
     pub(in super::super) last: u64,
     /// The offset at which the last record ends.
     pub(in super::super) end: u64,
-    /// The stamp of the file when it was found to hold no other copy; 0 until then.
+    /// The file's stamp, which is derived from its modification time and length, when an examination found no further
+    /// copies in it. It is 0 until then.
     pub(in super::super) stamp: u64,
 }
 
@@ -87,8 +88,8 @@ impl Default for SegmentUsage {
 }
 
 impl SegmentUsage {
-    /// A count that would fall below zero was wrong before, which [`counts_match_rows`] finds before a segment is
-    /// unlinked.
+    /// Adds a record to the counts if `is_new`, and otherwise subtracts it. Subtraction stops at zero: such a count was
+    /// already wrong, which [`counts_match_rows`] detects before a segment is unlinked.
     const fn count(&mut self, head: &PackRecordHeader, is_new: bool) {
         let (bytes, length) = (head.copy.size, head.length());
         (self.copies, self.bytes, self.length) = if is_new {
@@ -190,7 +191,7 @@ pub(super) fn write(
             None => get(db, blob_id)?,
         };
         if before.is_some_and(|row| row.place > *place) {
-            // A segment that was put back is read after newer ones, and does not overrule them.
+            // A segment file that was restored is indexed after newer ones, and its records must not override theirs.
             continue;
         }
         let is_same_copy = before.is_some_and(|row| row.head.copy.copy_id == head.copy.copy_id);
