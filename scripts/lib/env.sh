@@ -37,14 +37,14 @@ use_profile() {
 }
 use_profile release
 
-# The local cluster runs the profile that builds fastest, unless RINGMASTER_PROFILE names another. A working copy that has only
+# The local cluster runs the profile that builds fastest, unless RINGMASTER_BUILD_PROFILE names another. A working copy that has only
 # a release binary uses that one.
 use_local_cluster_profile() {
     local default=quick
     [[ -x $CARGO_TARGET_DIR/quick/ringmaster || ! -x $CARGO_TARGET_DIR/release/ringmaster ]] || default=release
-    case ${RINGMASTER_PROFILE:=$default} in
-    quick | release) use_profile "$RINGMASTER_PROFILE" ;;
-    *) die "RINGMASTER_PROFILE is '$RINGMASTER_PROFILE'" "use quick or release" ;;
+    case ${RINGMASTER_BUILD_PROFILE:=$default} in
+    quick | release) use_profile "$RINGMASTER_BUILD_PROFILE" ;;
+    *) die "RINGMASTER_BUILD_PROFILE is '$RINGMASTER_BUILD_PROFILE'" "use quick or release" ;;
     esac
 }
 
