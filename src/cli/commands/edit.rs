@@ -10,6 +10,7 @@ use crate::session::{CLEANUP_TIMEOUT, CliSession};
 use ringmaster_backup::file_sha256;
 use ringmaster_client::{DirectoryClient, ReadOptions, UpdateOptions, UploadSource};
 use ringmaster_domain::Sha256;
+use ringmaster_platform::local::make_folder_private;
 use ringmaster_platform::shell::{quote, quote_path};
 use ringmaster_protocol::api::{EntryInfo, EntryKindName, FileSelector};
 
@@ -169,6 +170,7 @@ impl WorkingCopy {
     /// Creates the directory. Only `remove` deletes it, so edits survive however this process ends.
     fn new(stat: &EntryInfo) -> Result<Self, CliError> {
         let folder = tempfile::Builder::new().prefix("ringmaster-edit-").tempdir();
+        let folder = folder.and_then(|folder| make_folder_private(folder.path()).map(|()| folder));
         let folder = folder.map_err(|error| {
             let place = std::env::temp_dir();
             CliError::local(format_args!("cannot write to {}", place.display()), &error)

@@ -126,6 +126,8 @@ async fn notes_and_printed_commands_are_accurate() {
 
     let name = r#""/it's \$(touch ran).txt""#;
     shell.run(&format!("ringmaster put t/plain {name}"));
+    let shows_mode = r#"umask 022; EDITOR='edit() { stat -c "mode %a" "${1%/*}"; }; edit'"#;
+    shell.expect(&format!("{shows_mode} ringmaster edit {name}"), 0, "mode 700");
     let editor = r#"EDITOR='edit() { echo new >"$1"; false; }; edit'"#;
     let output = shell.expect(&format!("{editor} ringmaster edit {name}"), 1, "to upload them: ");
     shell.run(output.split("to upload them: ").nth(1).expect("a command"));
