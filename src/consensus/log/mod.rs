@@ -275,8 +275,7 @@ impl LogStore {
             .collect())
     }
 
-    /// Writes without a sync. The record survives a crash of the process, and becomes durable with the next sync of the
-    /// log.
+    /// Writes without a sync. The record survives a process crash, and becomes durable with the next log sync.
     ///
     /// # Errors
     /// When the disk fails.

@@ -88,7 +88,7 @@ impl Caller {
         Box::pin(async move {
             let actor = match self.cached_actor().get() {
                 Some(actor) => actor.clone(),
-                None => self.look(|_, _| Ok(Ok(()))).await?.0,
+                None => self.preflight(|_, _| Ok(Ok(()))).await?.0,
             };
             let command = make(actor.user);
             let operation =

@@ -55,7 +55,7 @@ impl Caller {
             };
             Ok(Err(Rejection { kind, detail: detail.to_owned() }))
         };
-        Ok(if is_current { self.read(find).await? } else { self.look(find).await?.1 }?)
+        Ok(if is_current { self.read(find).await? } else { self.preflight(find).await?.1 }?)
     }
 
     /// Checks a permit, and returns it with `is_delegated` set if the request is to run as the bucket's owner. An
@@ -65,7 +65,7 @@ impl Caller {
     /// `Forbidden` if an action is not allowed; `NotFound` if the object is missing and the caller may know that.
     pub async fn authorize(&self, permit: Permit) -> ApiResult<Permit> {
         let (sender, permit, now) = (self.without_permit(), Arc::new(permit), WallTime(self.now().wall_ms));
-        let check = sender.look(move |store, principal| match principal.scope() {
+        let check = sender.preflight(move |store, principal| match principal.scope() {
             Some(own) => query::authorize(store, own, Permit::clone(&permit), now),
             None => Ok(Err(Rejection { kind: RejectionKind::Forbidden, detail: ACCESS_KEY_NOT_ALLOWED.to_owned() })),
         });

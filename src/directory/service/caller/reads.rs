@@ -79,7 +79,7 @@ impl Caller {
     /// Checks a change before it is proposed, using this node's state to save a round trip. A rejection is confirmed
     /// with a linearizable read, so a lagging node rejects nothing wrongly. An approval may be stale, which is safe
     /// because `apply` checks the change and the credentials again.
-    pub(crate) async fn look<T: Send + 'static>(
+    pub(crate) async fn preflight<T: Send + 'static>(
         &self,
         check: impl FnOnce(&dyn ReadStore, &AuthenticatedUser) -> Result<Result<T, Rejection>, Fault>
         + Clone
@@ -87,12 +87,12 @@ impl Caller {
         + Sync
         + 'static,
     ) -> ApiResult<(CommandActor, Result<T, Rejection>)> {
-        let (actor, result) = self.precheck_erased(erase_check(check)).await?;
+        let (actor, result) = self.preflight_erased(erase_check(check)).await?;
         Ok((actor, result.map(ErasedValue::into_inner)))
     }
 
     #[inline(never)]
-    fn precheck_erased(
+    fn preflight_erased(
         &self,
         check: CallerQuery<CheckResult>,
     ) -> BoxFuture<'_, ApiResult<(CommandActor, CheckResult)>> {

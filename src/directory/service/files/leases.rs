@@ -19,7 +19,7 @@ impl Caller {
     pub async fn renew_lease(&self, lease: Option<u64>) -> ApiResult<HandleResponse> {
         let is_link = |scope: AccessScope| scope.bound_to.is_some() && scope.permission == Permission::Read;
         if self.uses_access_key()
-            && self.look(move |_, principal| Ok(Ok(principal.scope().is_some_and(is_link)))).await?.1?
+            && self.preflight(move |_, principal| Ok(Ok(principal.scope().is_some_and(is_link)))).await?.1?
         {
             let detail = "a share link or a bound read-only key cannot hold locks: use a login or another key";
             return Err(ApiError::new(Code::Forbidden, detail));

@@ -114,7 +114,7 @@ impl Caller {
     pub async fn lock(&self, file: FileRef, params: LockParams) -> ApiResult<(LockToken, AcquiredLock)> {
         params.check(self)?;
         // The commit checks the session again.
-        let (actor, _) = self.look(|_, _| Ok(Ok(()))).await?;
+        let (actor, _) = self.preflight(|_, _| Ok(Ok(()))).await?;
         let (node, key, user) = (self.node(), self.operation_key(), actor.user);
         let seed = node.data_key().mac("lock seed", &[&user.0.to_be_bytes(), key.id.as_bytes()]);
         let seed = LockSeed(seed.first_chunk().copied().map_or(0, u128::from_be_bytes));

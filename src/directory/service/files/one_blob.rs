@@ -45,7 +45,7 @@ impl Caller {
             _ if length.is_some_and(|length| length <= UNCHECKED_BYTES) => Ok(Ok(false)),
             _ => Ok(precheck(store, principal.user)?.map(|()| false)),
         };
-        let (actor, is_retry) = self.look(is_retry).await?;
+        let (actor, is_retry) = self.preflight(is_retry).await?;
         let proposal = |blob_id, size, sha256| {
             let data = (size > 0).then(|| NewExtent { blob_id, size, sha256, receipts: vec![INVALID_RECEIPT] });
             make(actor.user, data).map(|command| self.proposal_once(&actor, command))

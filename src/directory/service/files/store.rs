@@ -149,7 +149,7 @@ impl Caller {
             let max_length = request.length.at_most();
             let needs_linearizable =
                 has_client_key && max_length.is_none_or(|max_length| max_length > min_extent_bytes());
-            let hint = if needs_linearizable { None } else { Some(self.look(precheck.clone()).await?) };
+            let hint = if needs_linearizable { None } else { Some(self.preflight(precheck.clone()).await?) };
             // A lagging node may underestimate the remaining quota, and would cut the body off too early.
             let max_length = max_length.unwrap_or(node.settings.max_file_bytes);
             let is_short = |attempt: &Result<WriteAttempt, _>| matches!(attempt, Ok(WriteAttempt::New { quota_left }) if *quota_left < max_length);
