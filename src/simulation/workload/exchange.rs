@@ -54,7 +54,7 @@ impl WorkloadResponse {
 /// about to leave.
 ///
 /// # Errors
-/// As [`ringmaster_platform::network::Network::send`], and `TimedOut`.
+/// As [`ringmaster_platform::network::HostNetwork::send`], and `TimedOut`.
 pub(super) async fn exchange(
     url: &str,
     login: Option<&str>,

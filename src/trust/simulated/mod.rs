@@ -62,7 +62,7 @@ struct AbortedHandshake(Arc<rustls::Error>);
 /// Sends a request with an absolute URI from the current simulated process. `timeout` includes the response's body.
 ///
 /// # Errors
-/// As [`network::Network::send`], and `TimedOut`.
+/// As [`network::HostNetwork::send`], and `TimedOut`.
 pub async fn exchange<B>(
     request: Request<B>,
     caller: Option<SimulatedCaller>,
