@@ -14,7 +14,7 @@ impl DirectoryClient {
     /// One page of the caller's buckets, including the shared ones that S3 lists.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn buckets(&self, cursor: Option<&str>) -> Result<BucketList, ClientError> {
         self.call_json(&DirectoryRequest::get("/buckets").query("limit", 1000).query_opt("cursor", cursor)).await
     }
@@ -42,7 +42,7 @@ impl DirectoryClient {
     /// Like [`Self::all`], and reports which files are public through their own ACL.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn marked_all(&self, prefix: Option<&str>, page: &PageOptions) -> Result<EntryListWithAcl, ClientError> {
         self.call_json(&DirectoryRequest::get("/all").query_opt("prefix", prefix).page(page)).await
     }
@@ -102,7 +102,7 @@ impl DirectoryClient {
     /// The public access block that applies to every bucket.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn public_access_block(&self) -> Result<PublicAccessBlockConfig, ClientError> {
         self.call_json(&DirectoryRequest::get("/public-access-block")).await
     }

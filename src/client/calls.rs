@@ -120,7 +120,7 @@ impl DirectoryClient {
     /// One page of the entries shared with the user.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn shared(&self, page: &PageOptions) -> Result<api::EntryList, ClientError> {
         self.call_json(&DirectoryRequest::get("/shared").page(page)).await
     }
@@ -128,7 +128,7 @@ impl DirectoryClient {
     /// Lists the shares that the user has not yet accepted or declined.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn waiting_shares(&self) -> Result<sharing::PendingShareList, ClientError> {
         self.call_json(&DirectoryRequest::get("/shares/waiting")).await
     }
@@ -142,7 +142,7 @@ impl DirectoryClient {
     /// One page of the user's own and shared entries whose path starts with `prefix`.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn all(&self, prefix: Option<&str>, page: &PageOptions) -> Result<api::EntryList, ClientError> {
         self.call_json(&DirectoryRequest::get("/all").query_opt("prefix", prefix).page(page)).await
     }
@@ -282,25 +282,25 @@ impl DirectoryClient {
     /// The caller's own locks, without their tokens.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn locks(&self) -> Result<api::HeldLockList, ClientError> {
         self.call_json(&DirectoryRequest::get("/locks")).await
     }
 
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn cluster(&self) -> Result<api::ClusterResponse, ClientError> {
         self.call_json(&DirectoryRequest::get("/cluster")).await
     }
 
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn ring(&self) -> Result<api::RingInfo, ClientError> {
         self.call_json(&DirectoryRequest::get("/ring")).await
     }
 
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn replication(&self) -> Result<api::ReplicationResponse, ClientError> {
         self.call_json(&DirectoryRequest::get("/replication")).await
     }

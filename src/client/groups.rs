@@ -12,7 +12,7 @@ impl DirectoryClient {
     /// The groups that the caller is in.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn groups(&self) -> Result<GroupsResponse, ClientError> {
         self.call_json(&DirectoryRequest::get("/groups")).await
     }

@@ -25,7 +25,7 @@ impl DirectoryClient {
     /// One page of the files and directories that the caller has shared.
     ///
     /// # Errors
-    /// As every call.
+    /// If the cluster rejects the request or cannot be reached in time.
     pub async fn given_shares(&self, cursor: Option<String>) -> Result<OutgoingShareList, ClientError> {
         self.call_json(&DirectoryRequest::get("/shares/given").query_opt("cursor", cursor)).await
     }

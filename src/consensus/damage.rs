@@ -27,7 +27,7 @@ pub(crate) const LAST_RESORT: &str =
 pub(crate) struct DamagedStoreError {
     pub place: PathBuf,
     pub what: String,
-    /// The state opens, but a quorum of the other nodes had a different one.
+    /// The state database can be opened, but its contents differed from those of a quorum of the other nodes.
     pub disagreed: bool,
 }
 

@@ -123,7 +123,7 @@ pub struct ApiRouters {
 
 impl std::fmt::Debug for ApiRouters {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Doors")
+        f.write_str("ApiRouters")
     }
 }
 

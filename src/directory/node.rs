@@ -83,7 +83,8 @@ pub struct DirectoryNode {
     /// While set, this node refuses signups without an invitation or setup code. `ringmaster serve` sets it at startup,
     /// before it changes the policy to require invitations.
     pub(crate) open_signups_paused: std::sync::atomic::AtomicBool,
-    /// Set while the first start of `serve` creates the admin, and the key and buckets from the environment.
+    /// Set while the first start of `serve` creates the admin, and any S3 access key and buckets that environment
+    /// variables name.
     pub(crate) being_set_up: std::sync::atomic::AtomicBool,
     pub(super) metrics: Metrics,
     pub(super) counters: DirectoryCounters,
@@ -133,7 +134,7 @@ pub struct DirectorySettings {
     pub(crate) balance_by: BalanceMetric,
     /// The percent of its capacity above which a file server is full.
     pub(crate) high_water: u64,
-    pub(crate) replication: ReplicationSettings,
+    pub(crate) replication: RepairPacing,
     pub(crate) lifecycle_day: LifecycleDay,
     pub(crate) max_retention_days: Option<u32>,
 }
@@ -153,7 +154,7 @@ impl DirectorySettings {
             lifecycle_day: LifecycleDay {
                 ms: u64::try_from(config.test.lifecycle_day.as_millis()).unwrap_or(u64::MAX).max(1),
             },
-            replication: ReplicationSettings {
+            replication: RepairPacing {
                 interval: config.replication.interval,
                 streams: config.replication.streams,
                 server_bytes_per_second: config.replication.server_bandwidth.unwrap_or(DEFAULT_SERVER_BANDWIDTH),
@@ -170,7 +171,7 @@ const DEFAULT_SERVER_BANDWIDTH: u64 = 24 << 20;
 
 /// The settings of the repair job.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReplicationSettings {
+pub(crate) struct RepairPacing {
     pub(crate) interval: Duration,
     /// The most concurrent transfers of large extents per file server.
     pub(crate) streams: u32,

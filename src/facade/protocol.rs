@@ -56,8 +56,8 @@ pub mod batch {
 
 pub mod blob {
     pub use ringmaster_protocol::blob::{
-        BlobReceipt as Receipt, CopyBlobRequest as CopyRequest, CopyQuery, InventoryCopy, InventoryItem, InventoryPage,
-        InventoryQuery, MAX_INVENTORY_ITEMS, VerifyQuery,
+        BlobReceipt as Receipt, CopyBlobRequest as CopyRequest, CopyIdQuery as CopyQuery, InventoryCopy, InventoryItem,
+        InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, VerifyQuery,
     };
 
     pub mod headers {

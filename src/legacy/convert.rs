@@ -210,11 +210,11 @@ impl Converter<'_> {
     /// The new key starts with the kind, which is renumbered as `class`, followed by the time and the id.
     fn expiry(&mut self, key: &[u8]) -> Result<(), Fault> {
         let class = match keys::read_expiry(key)?.1 {
-            keys::Ending::Lock(_) => 1,
-            keys::Ending::Hold(_) => 2,
-            keys::Ending::Session(_) => 3,
-            keys::Ending::Garbage(..) => 5,
-            keys::Ending::Operation(..) => return Ok(()),
+            keys::LegacyExpiry::Lock(_) => 1,
+            keys::LegacyExpiry::Hold(_) => 2,
+            keys::LegacyExpiry::Session(_) => 3,
+            keys::LegacyExpiry::Garbage(..) => 5,
+            keys::LegacyExpiry::Operation(..) => return Ok(()),
         };
         self.set(Table::Expiries, &[&[class], &key[..8], &key[9..]].concat(), &Nothing.to_bytes())
     }
@@ -246,7 +246,7 @@ impl Converter<'_> {
     fn entry(&mut self, entry: old::Entry) -> Result<(), Fault> {
         let old::Entry { file_id, parent, name, owner, created_at, modified_at, kind } = entry;
         let kind = match kind {
-            old::EntryKind::Directory(old::Extent { components, bytes }) => {
+            old::EntryKind::Directory(old::LongestPath { components, bytes }) => {
                 new::EntryKind::Directory(new::SubtreeSpan { components, bytes })
             }
             old::EntryKind::File(content) => {

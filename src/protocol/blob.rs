@@ -106,7 +106,7 @@ pub struct VerifyQuery {
 
 /// The query of `PUT` and `DELETE`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct CopyQuery {
+pub struct CopyIdQuery {
     pub copy_id: CopyId,
 }
 

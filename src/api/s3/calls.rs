@@ -20,15 +20,15 @@ type S3HandlerFuture<'a, T> = Pin<Box<dyn Future<Output = S3Result<S3Response<T>
 /// in an `async` block. The compiler traverses all the service's types for each such block, which costs a third of the
 /// crate's compile time.
 macro_rules! calls {
-    ($($call:ident: $input:ident => $output:ident, |$door:ident, $request:ident| $answer:expr;)*) => {
+    ($($call:ident: $input:ident => $output:ident, |$session:ident, $request:ident| $response:expr;)*) => {
         impl S3 for S3Session {
-            $(fn $call<'door, 'answer>(&'door self, $request: S3Request<$input>) -> S3HandlerFuture<'answer, $output>
+            $(fn $call<'session, 'response>(&'session self, $request: S3Request<$input>) -> S3HandlerFuture<'response, $output>
             where
-                'door: 'answer,
-                Self: 'answer,
+                'session: 'response,
+                Self: 'response,
             {
-                let ($door, $request) = (self, restore($request));
-                Box::pin($answer)
+                let ($session, $request) = (self, restore($request));
+                Box::pin($response)
             })*
         }
     };
@@ -58,124 +58,131 @@ macro_rules! with_source {
 
 calls! {
     get_bucket_cors: GetBucketCorsInput => GetBucketCorsOutput,
-        |door, request| door.with_deadline(super::cors::calls::get(door, request.input));
+        |session, request| session.with_deadline(super::cors::calls::get(session, request.input));
     put_bucket_cors: PutBucketCorsInput => PutBucketCorsOutput,
-        |door, request| door.with_deadline(super::cors::calls::put(door, request.input));
+        |session, request| session.with_deadline(super::cors::calls::put(session, request.input));
     delete_bucket_cors: DeleteBucketCorsInput => DeleteBucketCorsOutput,
-        |door, request| door.with_deadline(super::cors::calls::delete(door, request.input));
-    list_buckets: ListBucketsInput => ListBucketsOutput, |door, request| door.with_deadline(buckets::list(door, request.input));
+        |session, request| session.with_deadline(super::cors::calls::delete(session, request.input));
+    list_buckets: ListBucketsInput => ListBucketsOutput,
+        |session, request| session.with_deadline(buckets::list(session, request.input));
     create_bucket: CreateBucketInput => CreateBucketOutput,
-        |door, request| door.with_deadline(bucket_creation::create(door, request));
+        |session, request| session.with_deadline(bucket_creation::create(session, request));
     head_bucket: HeadBucketInput => HeadBucketOutput,
-        |door, request| door.with_deadline(buckets::head(door, request.input.bucket));
+        |session, request| session.with_deadline(buckets::head(session, request.input.bucket));
     delete_bucket: DeleteBucketInput => DeleteBucketOutput,
-        |door, request| door.with_deadline(buckets::delete(door, request.input.bucket));
+        |session, request| session.with_deadline(buckets::delete(session, request.input.bucket));
     get_bucket_location: GetBucketLocationInput => GetBucketLocationOutput,
-        |door, request| door.with_deadline(buckets::location(door, request.input.bucket));
+        |session, request| session.with_deadline(buckets::location(session, request.input.bucket));
     get_bucket_versioning: GetBucketVersioningInput => GetBucketVersioningOutput,
-        |door, request| door.with_deadline(settings::versioning(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::versioning(session, request.input.bucket));
     put_bucket_versioning: PutBucketVersioningInput => PutBucketVersioningOutput,
-        |door, request| door.with_deadline(settings::put_versioning(door, request.input));
+        |session, request| session.with_deadline(settings::put_versioning(session, request.input));
     get_object_lock_configuration: GetObjectLockConfigurationInput => GetObjectLockConfigurationOutput,
-        |door, request| door.with_deadline(settings::object_lock(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::object_lock(session, request.input.bucket));
     put_object_lock_configuration: PutObjectLockConfigurationInput => PutObjectLockConfigurationOutput,
-        |door, request| door.with_deadline(settings::put_object_lock(door, request.input));
+        |session, request| session.with_deadline(settings::put_object_lock(session, request.input));
     get_bucket_tagging: GetBucketTaggingInput => GetBucketTaggingOutput,
-        |door, request| door.with_deadline(settings::tags(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::tags(session, request.input.bucket));
     put_bucket_tagging: PutBucketTaggingInput => PutBucketTaggingOutput,
-        |door, request| door.with_deadline(settings::put_tags(door, request.input));
+        |session, request| session.with_deadline(settings::put_tags(session, request.input));
     delete_bucket_tagging: DeleteBucketTaggingInput => DeleteBucketTaggingOutput,
-        |door, request| door.with_deadline(settings::delete_tags(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::delete_tags(session, request.input.bucket));
     get_bucket_ownership_controls: GetBucketOwnershipControlsInput => GetBucketOwnershipControlsOutput,
-        |door, request| door.with_deadline(settings::ownership(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::ownership(session, request.input.bucket));
     put_bucket_ownership_controls: PutBucketOwnershipControlsInput => PutBucketOwnershipControlsOutput,
-        |door, request| door.with_deadline(settings::put_ownership(door, request.input));
+        |session, request| session.with_deadline(settings::put_ownership(session, request.input));
     delete_bucket_ownership_controls: DeleteBucketOwnershipControlsInput => DeleteBucketOwnershipControlsOutput,
-        |door, request| door.with_deadline(settings::delete_ownership(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::delete_ownership(session, request.input.bucket));
     get_public_access_block: GetPublicAccessBlockInput => GetPublicAccessBlockOutput,
-        |door, request| door.with_deadline(settings::public_access_block(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::public_access_block(session, request.input.bucket));
     put_public_access_block: PutPublicAccessBlockInput => PutPublicAccessBlockOutput,
-        |door, request| door.with_deadline(settings::put_public_access_block(door, request.input));
+        |session, request| session.with_deadline(settings::put_public_access_block(session, request.input));
     delete_public_access_block: DeletePublicAccessBlockInput => DeletePublicAccessBlockOutput,
-        |door, request| door.with_deadline(settings::delete_public_access_block(door, request.input.bucket));
+        |session, request| session.with_deadline(settings::delete_public_access_block(session, request.input.bucket));
     get_bucket_accelerate_configuration: GetBucketAccelerateConfigurationInput => GetBucketAccelerateConfigurationOutput,
-        |door, request| door.with_deadline(settings_unset::empty(door, request.input.bucket));
+        |session, request| session.with_deadline(settings_unset::empty(session, request.input.bucket));
     get_bucket_logging: GetBucketLoggingInput => GetBucketLoggingOutput,
-        |door, request| door.with_deadline(settings_unset::empty(door, request.input.bucket));
+        |session, request| session.with_deadline(settings_unset::empty(session, request.input.bucket));
     get_bucket_notification_configuration:
         GetBucketNotificationConfigurationInput => GetBucketNotificationConfigurationOutput,
-        |door, request| door.with_deadline(super::notifications::get(door, request.input.bucket));
+        |session, request| session.with_deadline(super::notifications::get(session, request.input.bucket));
     put_bucket_notification_configuration:
         PutBucketNotificationConfigurationInput => PutBucketNotificationConfigurationOutput,
-        |door, request| door.with_deadline(super::notifications::put(door, request.input));
+        |session, request| session.with_deadline(super::notifications::put(session, request.input));
     get_bucket_encryption: GetBucketEncryptionInput => GetBucketEncryptionOutput,
-        |door, request| door.with_deadline(settings_unset::encryption(door, request.input.bucket));
+        |session, request| session.with_deadline(settings_unset::encryption(session, request.input.bucket));
     get_bucket_replication: GetBucketReplicationInput => GetBucketReplicationOutput,
-        |door, request| door.with_deadline(settings_unset::replication(door, request.input.bucket));
+        |session, request| session.with_deadline(settings_unset::replication(session, request.input.bucket));
     get_bucket_website: GetBucketWebsiteInput => GetBucketWebsiteOutput,
-        |door, request| door.with_deadline(settings_unset::website(door, request.input.bucket));
+        |session, request| session.with_deadline(settings_unset::website(session, request.input.bucket));
     get_bucket_request_payment: GetBucketRequestPaymentInput => GetBucketRequestPaymentOutput,
-        |door, request| door.with_deadline(settings_unset::request_payment(door, request.input.bucket));
+        |session, request| session.with_deadline(settings_unset::request_payment(session, request.input.bucket));
     get_bucket_acl: GetBucketAclInput => GetBucketAclOutput,
-        |door, request| door.with_deadline(acl::get_bucket(door, request.input.bucket));
+        |session, request| session.with_deadline(acl::get_bucket(session, request.input.bucket));
     get_bucket_policy: GetBucketPolicyInput => GetBucketPolicyOutput,
-        |door, request| door.with_deadline(policy::get(door, request.input.bucket));
+        |session, request| session.with_deadline(policy::get(session, request.input.bucket));
     put_bucket_policy: PutBucketPolicyInput => PutBucketPolicyOutput,
-        |door, request| door.with_deadline(policy::put(door, request.input));
+        |session, request| session.with_deadline(policy::put(session, request.input));
     delete_bucket_policy: DeleteBucketPolicyInput => DeleteBucketPolicyOutput,
-        |door, request| door.with_deadline(policy::delete(door, request.input.bucket));
+        |session, request| session.with_deadline(policy::delete(session, request.input.bucket));
     get_bucket_policy_status: GetBucketPolicyStatusInput => GetBucketPolicyStatusOutput,
-        |door, request| door.with_deadline(policy::status(door, request.input.bucket));
-    put_bucket_acl: PutBucketAclInput => PutBucketAclOutput, |door, request| door.with_deadline(acl::put_bucket(door, request));
+        |session, request| session.with_deadline(policy::status(session, request.input.bucket));
+    put_bucket_acl: PutBucketAclInput => PutBucketAclOutput,
+        |session, request| session.with_deadline(acl::put_bucket(session, request));
     get_bucket_lifecycle_configuration: GetBucketLifecycleConfigurationInput => GetBucketLifecycleConfigurationOutput,
-        |door, request| door.with_deadline(super::lifecycle::get(door, request.input.bucket));
+        |session, request| session.with_deadline(super::lifecycle::get(session, request.input.bucket));
     put_bucket_lifecycle_configuration: PutBucketLifecycleConfigurationInput => PutBucketLifecycleConfigurationOutput,
-        |door, request| door.with_deadline(super::lifecycle::put(door, request.input));
+        |session, request| session.with_deadline(super::lifecycle::put(session, request.input));
     delete_bucket_lifecycle: DeleteBucketLifecycleInput => DeleteBucketLifecycleOutput,
-        |door, request| door.with_deadline(super::lifecycle::delete(door, request.input.bucket));
-    list_objects: ListObjectsInput => ListObjectsOutput, |door, request| door.with_deadline(listing::list(door, request.input));
+        |session, request| session.with_deadline(super::lifecycle::delete(session, request.input.bucket));
+    list_objects: ListObjectsInput => ListObjectsOutput,
+        |session, request| session.with_deadline(listing::list(session, request.input));
     list_objects_v2: ListObjectsV2Input => ListObjectsV2Output,
-        |door, request| listing::list_v2(door, request);
+        |session, request| listing::list_v2(session, request);
     list_object_versions: ListObjectVersionsInput => ListObjectVersionsOutput,
-        |door, request| listing::versions(door, request);
+        |session, request| listing::versions(session, request);
     get_object_retention: GetObjectRetentionInput => GetObjectRetentionOutput,
-        |door, request| door.with_deadline(object_lock::retention(door, request.input));
+        |session, request| session.with_deadline(object_lock::retention(session, request.input));
     put_object_retention: PutObjectRetentionInput => PutObjectRetentionOutput,
-        |door, request| door.with_deadline(object_lock::put_retention(door, request.input));
+        |session, request| session.with_deadline(object_lock::put_retention(session, request.input));
     get_object_legal_hold: GetObjectLegalHoldInput => GetObjectLegalHoldOutput,
-        |door, request| door.with_deadline(object_lock::legal_hold(door, request.input));
+        |session, request| session.with_deadline(object_lock::legal_hold(session, request.input));
     put_object_legal_hold: PutObjectLegalHoldInput => PutObjectLegalHoldOutput,
-        |door, request| door.with_deadline(object_lock::put_legal_hold(door, request.input));
-    get_object: GetObjectInput => GetObjectOutput, |door, request| reading::get(door, request);
-    head_object: HeadObjectInput => HeadObjectOutput, |door, request| reading::head(door, request);
+        |session, request| session.with_deadline(object_lock::put_legal_hold(session, request.input));
+    get_object: GetObjectInput => GetObjectOutput, |session, request| reading::get(session, request);
+    head_object: HeadObjectInput => HeadObjectOutput, |session, request| reading::head(session, request);
     get_object_attributes: GetObjectAttributesInput => GetObjectAttributesOutput,
-        |door, request| door.with_deadline(attributes::get(door, request.input));
+        |session, request| session.with_deadline(attributes::get(session, request.input));
     get_object_acl: GetObjectAclInput => GetObjectAclOutput,
-        |door, request| door.with_deadline(acl::get_object(door, request.input));
-    put_object_acl: PutObjectAclInput => PutObjectAclOutput, |door, request| door.with_deadline(acl::put_object(door, request));
-    put_object: PutObjectInput => PutObjectOutput, |door, request| door.without_deadline(writing::put(door, described!(request)));
+        |session, request| session.with_deadline(acl::get_object(session, request.input));
+    put_object_acl: PutObjectAclInput => PutObjectAclOutput,
+        |session, request| session.with_deadline(acl::put_object(session, request));
+    put_object: PutObjectInput => PutObjectOutput,
+        |session, request| session.without_deadline(writing::put(session, described!(request)));
     copy_object: CopyObjectInput => CopyObjectOutput,
-        |door, request| copying::copy(door, with_source!(described!(request)));
+        |session, request| copying::copy(session, with_source!(described!(request)));
     delete_object: DeleteObjectInput => DeleteObjectOutput,
-        |door, request| door.with_deadline(deleting::delete(door, request));
+        |session, request| session.with_deadline(deleting::delete(session, request));
     delete_objects: DeleteObjectsInput => DeleteObjectsOutput,
-        |door, request| door.without_deadline(deleting::delete_many(door, request.input));
+        |session, request| session.without_deadline(deleting::delete_many(session, request.input));
     get_object_tagging: GetObjectTaggingInput => GetObjectTaggingOutput,
-        |door, request| door.with_deadline(tagging::get(door, request.input));
+        |session, request| session.with_deadline(tagging::get(session, request.input));
     put_object_tagging: PutObjectTaggingInput => PutObjectTaggingOutput,
-        |door, request| door.with_deadline(tagging::put(door, request.input));
+        |session, request| session.with_deadline(tagging::put(session, request.input));
     delete_object_tagging: DeleteObjectTaggingInput => DeleteObjectTaggingOutput,
-        |door, request| door.with_deadline(tagging::delete(door, request.input));
+        |session, request| session.with_deadline(tagging::delete(session, request.input));
     create_multipart_upload: CreateMultipartUploadInput => CreateMultipartUploadOutput,
-        |door, request| door.with_deadline(parts::begin(door, described!(request)));
-    upload_part: UploadPartInput => UploadPartOutput, |door, request| door.without_deadline(parts::put(door, request));
+        |session, request| session.with_deadline(parts::begin(session, described!(request)));
+    upload_part: UploadPartInput => UploadPartOutput,
+        |session, request| session.without_deadline(parts::put(session, request));
     upload_part_copy: UploadPartCopyInput => UploadPartCopyOutput,
-        |door, request| door.without_deadline(parts::copy(door, with_source!(request).input));
-    list_parts: ListPartsInput => ListPartsOutput, |door, request| door.with_deadline(parts::list(door, request.input));
+        |session, request| session.without_deadline(parts::copy(session, with_source!(request).input));
+    list_parts: ListPartsInput => ListPartsOutput,
+        |session, request| session.with_deadline(parts::list(session, request.input));
     list_multipart_uploads: ListMultipartUploadsInput => ListMultipartUploadsOutput,
-        |door, request| door.with_deadline(listing::multipart_uploads(door, request.input));
+        |session, request| session.with_deadline(listing::multipart_uploads(session, request.input));
     complete_multipart_upload: CompleteMultipartUploadInput => CompleteMultipartUploadOutput,
-        |door, request| door.without_deadline(parts::complete(door, request));
+        |session, request| session.without_deadline(parts::complete(session, request));
     abort_multipart_upload: AbortMultipartUploadInput => AbortMultipartUploadOutput,
-        |door, request| door.with_deadline(parts::abort(door, request.input));
+        |session, request| session.with_deadline(parts::abort(session, request.input));
 }

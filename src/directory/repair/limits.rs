@@ -28,7 +28,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::duty_cycle::DutyCycle;
-use crate::node::ReplicationSettings;
+use crate::node::RepairPacing;
 use ringmaster_domain::ServerId;
 use ringmaster_protocol::batch::{MAX_COPIES, MAX_COPY_BYTES};
 use ringmaster_protocol::registration::IDLE_LOAD;
@@ -97,7 +97,7 @@ pub(super) struct RepairLimiter {
 
 #[derive(Debug)]
 struct RepairLimiterInner {
-    settings: ReplicationSettings,
+    settings: RepairPacing,
     state: Mutex<RepairLimiterState>,
     changed: Notify,
 }
@@ -150,7 +150,7 @@ pub(super) struct RepairPermit {
 
 impl RepairLimiter {
     /// Returns the limiter and the task that grants permits, which runs until it is dropped.
-    pub(super) fn start(settings: ReplicationSettings) -> (Self, impl Future<Output = ()> + Send) {
+    pub(super) fn start(settings: RepairPacing) -> (Self, impl Future<Output = ()> + Send) {
         let cluster = BandwidthUsage::new(Instant::now());
         let (servers, loads, duty, waiting) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let state = RepairLimiterState { cluster, servers, loads, duty, waiting, last_sequence: 0 };
@@ -310,7 +310,7 @@ impl RepairLimiterState {
     }
 
     /// An equal share of the cluster's bandwidth among the active servers, as a multiple of the per-server bandwidth.
-    fn idle_weight(&self, settings: &ReplicationSettings) -> u64 {
+    fn idle_weight(&self, settings: &RepairPacing) -> u64 {
         let working = self.servers.iter().filter(|(_, usage)| usage.lanes > 0 || usage.slots > 0).map(|(id, _)| id);
         let busy: BTreeSet<_> = working.chain(self.waiting.values().flat_map(|waiting| &waiting.servers)).collect();
         // Each transfer involves two servers.
@@ -319,7 +319,7 @@ impl RepairLimiterState {
 
     fn availability(
         &self,
-        settings: &ReplicationSettings,
+        settings: &RepairPacing,
         waiting: &PermitRequest,
         weight: u64,
         now: Instant,
@@ -359,7 +359,7 @@ impl RepairLimiterState {
     /// Reserves the capacity for a permit, and returns its rate in bytes per second.
     ///
     /// The charge to each server is divided by `weight`, so the share left for other work stays the same.
-    fn take(&mut self, settings: &ReplicationSettings, waiting: &PermitRequest, weight: u64, now: Instant) -> u64 {
+    fn take(&mut self, settings: &RepairPacing, waiting: &PermitRequest, weight: u64, now: Instant) -> u64 {
         let priority = waiting.priority;
         let is_lane = priority.size > SMALL_BYTES;
         let rate = lane_rate(settings, weight);
@@ -400,7 +400,7 @@ const fn lane_budget(bytes_per_second: u64) -> u64 {
 }
 
 /// The rate of one lane: an equal share of a server's lane budget times `weight`, capped at the cluster's lane budget.
-fn lane_rate(settings: &ReplicationSettings, weight: u64) -> u64 {
+fn lane_rate(settings: &RepairPacing, weight: u64) -> u64 {
     let server_rate = lane_budget(settings.server_bytes_per_second) / u64::from(settings.streams.max(1));
     let server_rate = server_rate.saturating_mul(weight);
     server_rate.min(lane_budget(settings.bytes_per_second)).max(1)

@@ -4,7 +4,8 @@ use crate::record::declare::record;
 use crate::rule_error::RuleError;
 use crate::{Outcome, tables};
 
-/// A command may touch about a thousand rows, and its last step can exceed this limit.
+/// No further step starts after this many rows. That leaves the last step some of the thousand rows that a command may
+/// touch.
 const MAX_ROWS: u32 = 800;
 
 record! {

@@ -8,7 +8,8 @@ use crate::tables::MAX_COPIES;
 /// Some extents, and the files that they belong to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DataAmount {
-    /// The files for which the extents were stored. An upload in progress counts as a file; a copy of a file does not.
+    /// The files for which the extents were stored. An upload in progress counts as a file; a file that a user has
+    /// copied counts once, because the duplicate shares its extents.
     pub files: u64,
     /// The size of the extents, one copy each.
     pub bytes: u64,
@@ -27,7 +28,7 @@ pub struct RedundancyReport {
     pub written_off: DataAmount,
     /// The bytes that repair must copy to bring all readable data to the target.
     pub bytes_to_copy: u64,
-    /// A lower bound for the margin of every extent.
+    /// A lower bound for the number of failures that would make any extent unreadable.
     pub weakest: Margin,
     /// A few of the under-replicated extents.
     pub examples: Vec<ExtentAt>,

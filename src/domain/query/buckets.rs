@@ -122,7 +122,7 @@ pub fn resolve_bucket(
 
 /// A file that has a public ACL, which may or may not have an effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PublicAcl {
+pub struct PublicAclFile {
     file: FileId,
     owner: UserId,
     /// The name of the top-level directory that contains the file now.
@@ -131,7 +131,7 @@ pub struct PublicAcl {
     bucket: FileId,
 }
 
-impl PublicAcl {
+impl PublicAclFile {
     /// `None` if the current version has no public ACL. This reads nothing.
     pub fn of(stat: &Stat) -> Option<Self> {
         let attributes = stat.content.as_ref()?.attributes.as_ref()?;
@@ -145,12 +145,12 @@ impl PublicAcl {
 ///
 /// # Errors
 /// When the storage fails.
-pub fn public_files(store: &dyn ReadStore, acls: &[PublicAcl]) -> Result<BTreeSet<FileId>, Fault> {
+pub fn public_files(store: &dyn ReadStore, acls: &[PublicAclFile]) -> Result<BTreeSet<FileId>, Fault> {
     let mut files = BTreeSet::new();
     for run in acls.chunk_by(|one, next| one.directory == next.directory) {
         let found = resolve_bucket(store, None, &run[0].directory)?;
         let Some(bucket) = found.filter(ResolvedBucket::honours_public_acls) else { continue };
-        let is_inside = |acl: &&PublicAcl| acl.bucket == bucket.file_id && acl.owner == bucket.owner_id;
+        let is_inside = |acl: &&PublicAclFile| acl.bucket == bucket.file_id && acl.owner == bucket.owner_id;
         files.extend(run.iter().filter(is_inside).map(|acl| acl.file));
     }
     Ok(files)
@@ -209,8 +209,9 @@ fn settings(store: &dyn ReadStore, user: UserId, bucket: &FileRef) -> Result<Buc
     })
 }
 
-/// The user's own buckets, and those of others that resolve for the user and are shared with or attached by the user. A
-/// bound access key sees only its own bucket. The names start with `prefix` and sort after `after`.
+/// The user's own buckets, and those of others whose name leads to them for this user and that are shared with the user
+/// or were added with `AttachBucket`. A bound access key sees only its own bucket. The names start with `prefix` and
+/// sort after `after`.
 ///
 /// # Errors
 /// When the storage fails.

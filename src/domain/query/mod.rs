@@ -51,7 +51,7 @@ pub use all::all;
 pub use audit::{AuditPage, AuditStat, audit, audit_head};
 pub use backup::{full_path, holders, is_referenced, is_restoring, is_unused, missing_contents, restore, schema};
 pub use buckets::{
-    BucketNameStat, BucketPage, BucketSettingsStat, PublicAcl, ResolvedBucket, bucket, bucket_cors, bucket_names,
+    BucketNameStat, BucketPage, BucketSettingsStat, PublicAclFile, ResolvedBucket, bucket, bucket_cors, bucket_names,
     bucket_settings, buckets, cluster_public_access_block, public_files, resolve_bucket,
 };
 pub use changes::{

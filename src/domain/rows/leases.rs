@@ -13,7 +13,8 @@ record! {
         pub expires_at: ClusterTime = 2,
         /// The files on which it holds locks, sorted. They may have been deleted.
         pub files: Vec<FileId> = 3,
-        /// The files whose permissions the next renewal checks. If there are none, it starts again with all files.
+        /// Each renewal checks the permissions of only some locked files. These are the files still to be checked. If
+        /// there are none, the next renewal starts again with all files.
         pub unchecked: Vec<FileId> = 80 since Schema::THIRD,
         /// The lease cannot be used any more, and `Expire` releases its remaining locks.
         pub has_ended: bool = 81 since Schema::THIRD,

@@ -19,7 +19,8 @@ pub(crate) struct VersionedBucket {
 }
 
 /// The outermost versioned directory among `directories`, which are given nearest first. It need not be top-level: the
-/// buckets of a removed account keep their history inside the heir's tree. The table is held in memory.
+/// buckets of a removed account keep their history inside the heir's tree. Bucket settings are held in memory, so
+/// looking them up is cheap.
 pub(crate) fn history(
     store: &dyn ReadStore,
     directories: impl Iterator<Item = FileId>,

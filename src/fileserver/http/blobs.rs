@@ -25,7 +25,7 @@ use crate::store::{CopyRecord, DurableCopy, NewCopy};
 use crate::transfer::{IntakeError, PrimedCopyRead, blocking, open};
 use ringmaster_platform::task;
 use ringmaster_protocol::blob::{
-    BlobDigests, BlobReceipt, CopyQuery, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, headers,
+    BlobDigests, BlobReceipt, CopyIdQuery, InventoryPage, InventoryQuery, MAX_INVENTORY_ITEMS, headers,
 };
 use ringmaster_protocol::capability::CapabilityMethod;
 use ringmaster_protocol::problem::Code;
@@ -40,14 +40,14 @@ type Ctx = State<Arc<BlobApiContext>>;
 pub(super) async fn put(
     State(context): Ctx,
     Path(blob_id): Path<String>,
-    query: Result<Query<CopyQuery>, QueryRejection>,
+    query: Result<Query<CopyIdQuery>, QueryRejection>,
     caller: BlobApiCaller,
     mut body: Body,
 ) -> Result<Response, BlobApiError> {
     let stored = async {
         let blob_id = parse_blob_id(&blob_id)?;
         let granted = authorize(&context, &caller, CapabilityMethod::Put, Some(blob_id)).await?;
-        let Query(CopyQuery { copy_id }) = query.map_err(invalid_query)?;
+        let Query(CopyIdQuery { copy_id }) = query.map_err(invalid_query)?;
         let length = declared_length(&caller.headers)?.or(body.size_hint().exact());
         let new = NewCopy { blob_id, copy_id, length, replaces: None };
         let limits = IntakeLimits { max_bytes: granted.max_bytes, sha256: None, stall_timeout: context.stall_timeout };
@@ -204,7 +204,7 @@ fn response_headers(granted: &AuthorizedBlobCall, record: &CopyRecord) -> Builde
 pub(super) async fn delete(
     State(context): Ctx,
     Path(blob_id): Path<String>,
-    query: Result<Query<CopyQuery>, QueryRejection>,
+    query: Result<Query<CopyIdQuery>, QueryRejection>,
     caller: BlobApiCaller,
 ) -> Result<Response, BlobApiError> {
     let blob_id = parse_blob_id(&blob_id)?;
@@ -214,7 +214,7 @@ pub(super) async fn delete(
     if caller.headers.contains_key(ringmaster_protocol::safe_mode::LOG_POSITION) {
         permit_deletion(&context, &caller).await?;
     }
-    let Query(CopyQuery { copy_id }) = query.map_err(invalid_query)?;
+    let Query(CopyIdQuery { copy_id }) = query.map_err(invalid_query)?;
     let store = Arc::clone(&context.store);
     if blocking(move || store.delete(blob_id, copy_id)).await?? {
         context.metrics.deleted.inc();

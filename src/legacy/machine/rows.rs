@@ -19,12 +19,12 @@ pub(crate) struct Entry {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum EntryKind {
-    Directory(Extent),
+    Directory(LongestPath),
     File(Box<Content>),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Extent {
+pub(crate) struct LongestPath {
     pub components: u32,
     pub bytes: u32,
 }
@@ -55,7 +55,7 @@ impl Entry {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Placement {
+pub(crate) struct BlobOwner {
     pub file_id: FileId,
     pub version: Version,
 }
@@ -88,7 +88,7 @@ pub(crate) struct Lock {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Done {
+pub(crate) struct LegacyOperationRecord {
     pub fingerprint: Sha256,
     pub expires_at: ClusterTime,
 }
@@ -187,7 +187,7 @@ pub(crate) struct ClusterInfo {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Hold {
+pub(crate) struct LegacyBackupHold {
     pub since: ClusterTime,
     pub expires_at: ClusterTime,
 }

@@ -6,7 +6,7 @@
 //!     /// A lock on a file.
 //!     pub struct Lock as "lock" {
 //!         pub owner: UserId = 1,
-//!         pub kind: LockKind = choice,              one field of several, by the tags of `LockKind`
+//!         pub kind: LockKind = choice,              a oneof: each variant of `LockKind` has its own tag
 //!         pub note: Option<String> = 4 since SCHEMA_2,
 //!     }
 //! }

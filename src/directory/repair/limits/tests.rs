@@ -22,7 +22,7 @@ fn under_load(percent: u8) -> RepairLimiter {
 }
 
 fn start(server: u64, cluster: u64, limits_idle_servers: bool) -> RepairLimiter {
-    let settings = ReplicationSettings {
+    let settings = RepairPacing {
         interval: Duration::from_secs(30),
         streams: 2,
         server_bytes_per_second: server,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
-use ringmaster_domain::query::{self, BucketNameStat, BucketPage, BucketSettingsStat, PublicAcl, ResolvedBucket};
+use ringmaster_domain::query::{self, BucketNameStat, BucketPage, BucketSettingsStat, PublicAclFile, ResolvedBucket};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::{BucketChange, LifecycleDay, ObjectLockSettings, PublicAccessBlock};
 use ringmaster_domain::terms::FileRef;
@@ -49,7 +49,7 @@ impl Caller {
     /// # Errors
     /// When the caller is not authenticated.
     pub async fn public_files(&self, stats: &[Stat]) -> ApiResult<BTreeSet<FileId>> {
-        let acls: Vec<_> = stats.iter().filter_map(PublicAcl::of).collect();
+        let acls: Vec<_> = stats.iter().filter_map(PublicAclFile::of).collect();
         if acls.is_empty() {
             return Ok(BTreeSet::new());
         }

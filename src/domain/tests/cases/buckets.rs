@@ -155,7 +155,7 @@ fn public_objects_are_reported_while_their_acls_apply() {
     let mut cluster = cluster();
     let reported = |cluster: &Cluster, bucket: &str| {
         let stat = query::stat(&cluster.store, ADA, &file(&format!("{bucket}/a"))).expect("no fault").expect("a file");
-        let files = query::public_files(&cluster.store, query::PublicAcl::of(&stat).as_slice()).expect("no fault");
+        let files = query::public_files(&cluster.store, query::PublicAclFile::of(&stat).as_slice()).expect("no fault");
         let bucket = resolve(cluster, Some(ADA), bucket).expect("a bucket");
         (bucket.may_have_public_objects(), files.contains(&stat.file_id))
     };

@@ -1,6 +1,6 @@
 use super::Change;
-use crate::machine::rows::{Entry, EntryKind, Extent, NO_PARENT, Token, User};
-use crate::machine::stop::{Stop, reject, require};
+use crate::machine::rows::{Entry, EntryKind, LongestPath, NO_PARENT, Token, User};
+use crate::machine::stop::{LegacyRuleError, reject, require};
 use crate::machine::tables::Counter;
 use crate::machine::{FileId, Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
@@ -8,7 +8,7 @@ const MAX_USERNAME_BYTES: usize = 64;
 const MAX_PASSWORD_HASH_BYTES: usize = 512;
 
 impl Change<'_> {
-    pub(super) fn signup(&mut self, username: &str, password_hash: &str) -> Result<Outcome, Stop> {
+    pub(super) fn signup(&mut self, username: &str, password_hash: &str) -> Result<Outcome, LegacyRuleError> {
         check_username(username)?;
         require(
             (1..=MAX_PASSWORD_HASH_BYTES).contains(&password_hash.len()),
@@ -41,13 +41,13 @@ impl Change<'_> {
                 owner: user_id,
                 created_at: self.wall,
                 modified_at: self.wall,
-                kind: EntryKind::Directory(Extent::default()),
+                kind: EntryKind::Directory(LongestPath::default()),
             },
         )?;
         Ok(Outcome::User { user_id, username: username.to_owned(), admin })
     }
 
-    pub(super) fn open_session(&mut self, user: UserId, token_hash: &Sha256) -> Result<Outcome, Stop> {
+    pub(super) fn open_session(&mut self, user: UserId, token_hash: &Sha256) -> Result<Outcome, LegacyRuleError> {
         rules::standing(self.store, user)?;
         if let Some(token) = tables::token(self.store, token_hash)? {
             require(token.user == user, RejectionKind::StaleState, "this token is in use: log in again")?;
@@ -59,7 +59,7 @@ impl Change<'_> {
         Ok(Outcome::Session { expires_at: token.wall_expires_at })
     }
 
-    pub(super) fn close_session(&mut self, token_hash: &Sha256) -> Result<Outcome, Stop> {
+    pub(super) fn close_session(&mut self, token_hash: &Sha256) -> Result<Outcome, LegacyRuleError> {
         if let Some(token) = tables::token(self.store, token_hash)? {
             tables::delete_token(self.store, token_hash, &token)?;
         }
@@ -67,7 +67,7 @@ impl Change<'_> {
     }
 }
 
-fn check_username(username: &str) -> Result<(), Stop> {
+fn check_username(username: &str) -> Result<(), LegacyRuleError> {
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = username.as_bytes();
     let valid = bytes.len() <= MAX_USERNAME_BYTES

@@ -1,13 +1,18 @@
 use super::Change;
 use crate::machine::command::Policy;
 use crate::machine::rows::{ClusterInfo, SweepKind};
-use crate::machine::stop::{Stop, require};
+use crate::machine::stop::{LegacyRuleError, require};
 use crate::machine::{ClusterId, Outcome, RejectionKind, tables};
 pub(crate) const SCHEMA_VERSION: u64 = 1;
 const MAX_POLICY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 impl Change<'_> {
-    pub(super) fn bootstrap(&mut self, cluster_id: ClusterId, name: &str, policy: &Policy) -> Result<Outcome, Stop> {
+    pub(super) fn bootstrap(
+        &mut self,
+        cluster_id: ClusterId,
+        name: &str,
+        policy: &Policy,
+    ) -> Result<Outcome, LegacyRuleError> {
         if tables::cluster(self.store)?.is_some() {
             return Ok(Outcome::Done);
         }
@@ -20,7 +25,7 @@ impl Change<'_> {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn set_policy(&mut self, policy: &Policy) -> Result<Outcome, Stop> {
+    pub(super) fn set_policy(&mut self, policy: &Policy) -> Result<Outcome, LegacyRuleError> {
         check_policy(policy)?;
         tables::put_policy(self.store, policy)?;
         if policy.copies != self.policy.copies {
@@ -30,7 +35,7 @@ impl Change<'_> {
     }
 }
 
-pub(super) fn check_policy(policy: &Policy) -> Result<(), Stop> {
+pub(super) fn check_policy(policy: &Policy) -> Result<(), LegacyRuleError> {
     let invalid = RejectionKind::InvalidRequest;
     require((1..=u32::from(tables::MAX_COPIES)).contains(&policy.copies), invalid, "copies is 1 to 5")?;
     let bounded = [policy.garbage_linger_ms, policy.garbage_grace_ms].iter().all(|ms| *ms <= MAX_POLICY_MS);

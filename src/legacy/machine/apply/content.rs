@@ -4,7 +4,7 @@ use super::Change;
 use crate::machine::command::{FileRef, LockProof, NewContent, PathRef, Precondition};
 use crate::machine::rows::{Content, EntryKind};
 use crate::machine::rules::{self};
-use crate::machine::stop::{Stop, require};
+use crate::machine::stop::{LegacyRuleError, require};
 use crate::machine::tables::{self, MAX_COPIES};
 use crate::machine::{Fault, Fence, Outcome, RejectionKind, UserId, Version};
 
@@ -12,7 +12,7 @@ const MAX_CONTENT_TYPE_BYTES: usize = 255;
 const MAX_FILE_BYTES: u64 = 1 << 48;
 
 impl Change<'_> {
-    pub(super) fn write(&mut self, user: UserId, at: &PathRef, new: &NewContent) -> Result<Outcome, Stop> {
+    pub(super) fn write(&mut self, user: UserId, at: &PathRef, new: &NewContent) -> Result<Outcome, LegacyRuleError> {
         let spot = rules::spot(self.store, user, at)?;
         check_shape(new)?;
         let replicas = self.admit(new)?;
@@ -38,7 +38,7 @@ impl Change<'_> {
         new: &NewContent,
         precondition: Option<&Precondition>,
         lock: Option<&LockProof>,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, LegacyRuleError> {
         let reached = rules::allow_update(self.store, user, file, precondition, lock)?;
         check_shape(new)?;
         let replicas = self.admit(new)?;
@@ -70,7 +70,7 @@ impl Change<'_> {
     }
 }
 
-pub(super) fn check_shape(new: &NewContent) -> Result<(), Stop> {
+pub(super) fn check_shape(new: &NewContent) -> Result<(), LegacyRuleError> {
     let invalid = RejectionKind::InvalidRequest;
     let plain = new.content_type.len() <= MAX_CONTENT_TYPE_BYTES && !new.content_type.chars().any(char::is_control);
     require(plain, invalid, "the content type is too long or has control characters: use at most 255 bytes")?;

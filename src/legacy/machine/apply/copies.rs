@@ -1,12 +1,12 @@
 use super::Change;
 use crate::machine::command::{NewContent, Receipt};
-use crate::machine::rows::{Content, Garbage, Placement, Repair, RepairReason};
-use crate::machine::stop::{Stop, reject};
+use crate::machine::rows::{BlobOwner, Content, Garbage, Repair, RepairReason};
+use crate::machine::stop::{LegacyRuleError, reject};
 use crate::machine::tables::{self, MAX_COPIES};
 use crate::machine::{BlobId, CopyId, Fault, FileId, RejectionKind, Replica, ServerId};
 
 impl Change<'_> {
-    pub(super) fn admit(&mut self, new: &NewContent) -> Result<Vec<Replica>, Stop> {
+    pub(super) fn admit(&mut self, new: &NewContent) -> Result<Vec<Replica>, LegacyRuleError> {
         let stale = RejectionKind::StaleReceipt;
         let mut replicas = Vec::with_capacity(new.receipts.len());
         for receipt in &new.receipts {
@@ -26,7 +26,7 @@ impl Change<'_> {
         Ok(replicas)
     }
 
-    pub(super) fn judge(&self, blob: BlobId, receipt: &Receipt) -> Result<Replica, Stop> {
+    pub(super) fn judge(&self, blob: BlobId, receipt: &Receipt) -> Result<Replica, LegacyRuleError> {
         let stale = RejectionKind::StaleReceipt;
         let id = receipt.server_id;
         let serves = tables::server(self.store, id)?.is_some_and(|server| server.serves(receipt.epoch));
@@ -48,7 +48,7 @@ impl Change<'_> {
     }
 
     pub(super) fn enlist(&mut self, file_id: FileId, content: &Content) -> Result<(), Fault> {
-        let placement = Placement { file_id, version: content.version };
+        let placement = BlobOwner { file_id, version: content.version };
         for (position, replica) in content.replicas.iter().enumerate() {
             tables::put_placement(self.store, replica.server_id, content.blob_id, &placement)?;
             self.count(replica, position, content.size, true)?;

@@ -2,7 +2,7 @@ use super::Change;
 use crate::machine::command::{FileRef, LockProof, Precondition};
 use crate::machine::rows::{Entry, NO_PARENT, TRASH};
 use crate::machine::rules;
-use crate::machine::stop::{Stop, require};
+use crate::machine::stop::{LegacyRuleError, require};
 use crate::machine::{Fault, Outcome, RejectionKind, UserId, tables};
 const MAX_GRANTS_AT_ONCE: usize = 100;
 
@@ -14,7 +14,7 @@ impl Change<'_> {
         recursive: bool,
         precondition: Option<&Precondition>,
         lock: Option<&LockProof>,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, LegacyRuleError> {
         let reached = rules::reach(self.store, user, file)?;
         let entry = &reached.entry;
         require(entry.parent != NO_PARENT, RejectionKind::InvalidRequest, "the root directory cannot be deleted")?;

@@ -1,26 +1,30 @@
 use super::Change;
 use crate::machine::command::PathRef;
-use crate::machine::rows::{Entry, EntryKind, Extent, NO_PARENT};
-use crate::machine::rules::{self, Spot};
-use crate::machine::stop::Stop;
+use crate::machine::rows::{Entry, EntryKind, LongestPath, NO_PARENT};
+use crate::machine::rules::{self, LegacyVacantPath};
+use crate::machine::stop::LegacyRuleError;
 use crate::machine::tables::Counter;
 use crate::machine::{Fault, FileId, Outcome, UserId, WallTime, tables};
 
 impl Change<'_> {
-    pub(super) fn mkdir(&mut self, user: UserId, at: &PathRef) -> Result<Outcome, Stop> {
+    pub(super) fn mkdir(&mut self, user: UserId, at: &PathRef) -> Result<Outcome, LegacyRuleError> {
         let spot = rules::spot(self.store, user, at)?;
-        self.create(&spot, EntryKind::Directory(Extent::default()))?;
+        self.create(&spot, EntryKind::Directory(LongestPath::default()))?;
         Ok(Outcome::Done)
     }
 
-    pub(super) fn create(&mut self, spot: &Spot, kind: EntryKind) -> Result<Entry, Stop> {
-        let (parent, name) = self.make_parents(spot, Extent::default())?;
+    pub(super) fn create(&mut self, spot: &LegacyVacantPath, kind: EntryKind) -> Result<Entry, LegacyRuleError> {
+        let (parent, name) = self.make_parents(spot, LongestPath::default())?;
         let entry = self.entry(parent, &name, spot.owner, kind)?;
         tables::link(self.store, &entry)?;
         Ok(entry)
     }
 
-    pub(super) fn make_parents(&mut self, spot: &Spot, below: Extent) -> Result<(FileId, String), Stop> {
+    pub(super) fn make_parents(
+        &mut self,
+        spot: &LegacyVacantPath,
+        below: LongestPath,
+    ) -> Result<(FileId, String), LegacyRuleError> {
         let missing = spot.missing();
         let (name, directories) =
             missing.split_last().ok_or_else(|| Fault("a path has no place for a new entry".to_owned()))?;
@@ -39,7 +43,7 @@ impl Change<'_> {
         Ok((parent, name.clone()))
     }
 
-    fn raise_extent(&mut self, mut directory: Entry, mut below: Extent) -> Result<(), Fault> {
+    fn raise_extent(&mut self, mut directory: Entry, mut below: LongestPath) -> Result<(), Fault> {
         loop {
             let EntryKind::Directory(extent) = &mut directory.kind else {
                 return Err(Fault(format!("entry {} is a file but has children", directory.file_id)));
@@ -75,7 +79,7 @@ impl Change<'_> {
     }
 }
 
-fn above(below: Extent, name: &str) -> Extent {
+fn above(below: LongestPath, name: &str) -> LongestPath {
     let bytes = u32::try_from(name.len()).unwrap_or(u32::MAX).saturating_add(1);
-    Extent { components: below.components.saturating_add(1), bytes: below.bytes.saturating_add(bytes) }
+    LongestPath { components: below.components.saturating_add(1), bytes: below.bytes.saturating_add(bytes) }
 }

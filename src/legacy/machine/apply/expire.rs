@@ -1,11 +1,11 @@
 use super::Change;
-use crate::machine::stop::Stop;
-use crate::machine::tables::{self, Ending};
+use crate::machine::stop::LegacyRuleError;
+use crate::machine::tables::{self, LegacyExpiry};
 use crate::machine::{Fault, Outcome, Table};
 const MAX_ENDINGS: u32 = 250;
 
 impl Change<'_> {
-    pub(super) fn expire(&mut self, limit: u32) -> Result<Outcome, Stop> {
+    pub(super) fn expire(&mut self, limit: u32) -> Result<Outcome, LegacyRuleError> {
         let limit = limit.clamp(1, MAX_ENDINGS) as usize;
         let mut due = tables::due_expiries(self.store, self.now, limit + 1)?;
         let more = due.len() > limit;
@@ -21,27 +21,27 @@ impl Change<'_> {
         Ok(Outcome::Progress { rows, more })
     }
 
-    fn end(&mut self, ending: &Ending) -> Result<(), Fault> {
+    fn end(&mut self, ending: &LegacyExpiry) -> Result<(), Fault> {
         match ending {
-            Ending::Lock(file) => {
+            LegacyExpiry::Lock(file) => {
                 if let Some(lock) = tables::lock(self.store, *file)? {
                     tables::delete_lock(self.store, *file, &lock)?;
                 }
             }
-            Ending::Session(token_hash) => {
+            LegacyExpiry::Session(token_hash) => {
                 if let Some(token) = tables::token(self.store, token_hash)? {
                     tables::delete_token(self.store, token_hash, &token)?;
                 }
             }
-            Ending::Operation(user, id) => {
+            LegacyExpiry::Operation(user, id) => {
                 self.store.delete(Table::Operations, &tables::keys::operation(*user, id))?;
             }
-            Ending::Hold(id) => {
+            LegacyExpiry::Hold(id) => {
                 if let Some(hold) = tables::hold(self.store, *id)? {
                     tables::delete_hold(self.store, *id, &hold)?;
                 }
             }
-            Ending::Garbage(server, blob, copy) => tables::delete_garbage(self.store, *server, *blob, *copy)?,
+            LegacyExpiry::Garbage(server, blob, copy) => tables::delete_garbage(self.store, *server, *blob, *copy)?,
         }
         Ok(())
     }

@@ -1,12 +1,12 @@
 use super::Change;
 use crate::machine::command::MAX_COPIES_LISTED;
 use crate::machine::rows::EntryKind;
-use crate::machine::stop::{Stop, require};
-use crate::machine::tables::{self, Ending};
+use crate::machine::stop::{LegacyRuleError, require};
+use crate::machine::tables::{self, LegacyExpiry};
 use crate::machine::{CopyAt, Fault, Outcome, RejectionKind};
 
 impl Change<'_> {
-    pub(super) fn condemn(&mut self, copies: &[CopyAt]) -> Result<Outcome, Stop> {
+    pub(super) fn condemn(&mut self, copies: &[CopyAt]) -> Result<Outcome, LegacyRuleError> {
         check_count(copies)?;
         let mut rows = 0;
         for copy in copies {
@@ -21,7 +21,7 @@ impl Change<'_> {
         Ok(Outcome::Progress { rows, more: false })
     }
 
-    pub(super) fn deleted(&mut self, copies: &[CopyAt]) -> Result<Outcome, Stop> {
+    pub(super) fn deleted(&mut self, copies: &[CopyAt]) -> Result<Outcome, LegacyRuleError> {
         check_count(copies)?;
         let mut rows = 0;
         for copy in copies {
@@ -32,14 +32,14 @@ impl Change<'_> {
                 tables::put_garbage(self.store, server, blob, id, &row)?;
                 let policy = &self.policy;
                 let until = self.now.plus_ms(policy.garbage_linger_ms.max(policy.receipt_ttl_ms + 1));
-                tables::put_expiry(self.store, until, &Ending::Garbage(server, blob, id))?;
+                tables::put_expiry(self.store, until, &LegacyExpiry::Garbage(server, blob, id))?;
                 rows += 1;
             }
         }
         Ok(Outcome::Progress { rows, more: false })
     }
 
-    pub(super) fn report(&mut self, copies: &[CopyAt]) -> Result<Outcome, Stop> {
+    pub(super) fn report(&mut self, copies: &[CopyAt]) -> Result<Outcome, LegacyRuleError> {
         check_count(copies)?;
         let mut rows = 0;
         for copy in copies {
@@ -66,7 +66,7 @@ impl Change<'_> {
     }
 }
 
-fn check_count(copies: &[CopyAt]) -> Result<(), Stop> {
+fn check_count(copies: &[CopyAt]) -> Result<(), LegacyRuleError> {
     let bounded = (1..=MAX_COPIES_LISTED).contains(&copies.len());
     require(bounded, RejectionKind::InvalidRequest, "one command names 1 to 250 copies")
 }

@@ -2,7 +2,7 @@ use super::Change;
 use crate::machine::command::{FileRef, LockProof};
 use crate::machine::rows::{EntryKind, Lock};
 use crate::machine::rules;
-use crate::machine::stop::{Stop, reject, require};
+use crate::machine::stop::{LegacyRuleError, reject, require};
 use crate::machine::{FileId, Outcome, RejectionKind, Sha256, UserId, tables};
 
 impl Change<'_> {
@@ -12,7 +12,7 @@ impl Change<'_> {
         file: &FileRef,
         ttl_ms: u64,
         mac_hash: &Sha256,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, LegacyRuleError> {
         check_ttl(ttl_ms)?;
         let reached = rules::reach(self.store, user, file)?;
         let mut entry = reached.entry.clone();
@@ -44,7 +44,7 @@ impl Change<'_> {
         Ok(locked(file_id, &lock))
     }
 
-    pub(super) fn renew(&mut self, user: UserId, proof: &LockProof, ttl_ms: u64) -> Result<Outcome, Stop> {
+    pub(super) fn renew(&mut self, user: UserId, proof: &LockProof, ttl_ms: u64) -> Result<Outcome, LegacyRuleError> {
         check_ttl(ttl_ms)?;
         let (file_id, lock) = rules::held_lock(self.store, user, proof)?;
         check_right(rules::reach_id(self.store, user, file_id)?.may_write())?;
@@ -54,7 +54,7 @@ impl Change<'_> {
         Ok(locked(file_id, &lock))
     }
 
-    pub(super) fn unlock(&mut self, user: UserId, proof: &LockProof) -> Result<Outcome, Stop> {
+    pub(super) fn unlock(&mut self, user: UserId, proof: &LockProof) -> Result<Outcome, LegacyRuleError> {
         let (file_id, lock) = rules::held_lock(self.store, user, proof)?;
         tables::delete_lock(self.store, file_id, &lock)?;
         Ok(Outcome::Done)
@@ -65,11 +65,11 @@ fn locked(file_id: FileId, lock: &Lock) -> Outcome {
     Outcome::Locked { file_id, fence: lock.fence, expires_at: lock.wall_expires_at }
 }
 
-fn check_right(may_write: bool) -> Result<(), Stop> {
+fn check_right(may_write: bool) -> Result<(), LegacyRuleError> {
     require(may_write, RejectionKind::Forbidden, "you may only read this file: ask its owner for a write grant")
 }
 
-fn check_ttl(ttl_ms: u64) -> Result<(), Stop> {
+fn check_ttl(ttl_ms: u64) -> Result<(), LegacyRuleError> {
     require(
         (1000..=3_600_000).contains(&ttl_ms),
         RejectionKind::InvalidRequest,

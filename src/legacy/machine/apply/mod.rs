@@ -20,9 +20,9 @@ mod sweeps;
 
 use super::command::{Operation, Policy, Stamped};
 use super::overlay::StoreOverlay;
-use super::rows::Done;
-use super::stop::{Stop, reject, settle};
-use super::tables::{self, Ending};
+use super::rows::LegacyOperationRecord;
+use super::stop::{LegacyRuleError, reject, settle};
+use super::tables::{self, LegacyExpiry};
 use super::{Answer, ClusterTime, Command, Fault, Outcome, ReadStore, Rejection, RejectionKind, Store, WallTime};
 
 struct Change<'a> {
@@ -95,12 +95,12 @@ fn remember(
     if passes {
         return Ok(());
     }
-    let done = Done { fingerprint: operation.fingerprint, expires_at };
+    let done = LegacyOperationRecord { fingerprint: operation.fingerprint, expires_at };
     tables::put_operation(store, operation.user, &operation.id, &done)?;
-    tables::put_expiry(store, expires_at, &Ending::Operation(operation.user, operation.id.clone()))
+    tables::put_expiry(store, expires_at, &LegacyExpiry::Operation(operation.user, operation.id.clone()))
 }
 
-fn run(mut change: Change<'_>, command: &Command) -> Result<Outcome, Stop> {
+fn run(mut change: Change<'_>, command: &Command) -> Result<Outcome, LegacyRuleError> {
     let change = &mut change;
     if let Command::Bootstrap { cluster_id, name, policy } = command {
         return change.bootstrap(*cluster_id, name, policy);
@@ -133,7 +133,7 @@ fn run(mut change: Change<'_>, command: &Command) -> Result<Outcome, Stop> {
         Command::Reap { limit } => change.reap(*limit),
         Command::RegisterServer { uuid, url, zone, capacity, last, next } => {
             let (uuid, capacity, last, next) = (*uuid, *capacity, *last, *next);
-            change.register_server(&servers::Applicant { uuid, url, zone, capacity, last, next })
+            change.register_server(&servers::RegisteringServer { uuid, url, zone, capacity, last, next })
         }
         Command::ServerDown { server_id, epoch } => change.server_down(*server_id, *epoch),
         Command::ServerFull { server_id, epoch, full } => change.server_full(*server_id, *epoch, *full),

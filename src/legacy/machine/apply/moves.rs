@@ -1,9 +1,9 @@
 use super::Change;
 use crate::machine::command::{FileRef, LockProof, PathRef};
 use crate::machine::path::{MAX_COMPONENTS, MAX_PATH_BYTES};
-use crate::machine::rows::{EntryKind, Extent, NO_PARENT};
+use crate::machine::rows::{EntryKind, LongestPath, NO_PARENT};
 use crate::machine::rules;
-use crate::machine::stop::{Stop, require};
+use crate::machine::stop::{LegacyRuleError, require};
 use crate::machine::{Outcome, RejectionKind, UserId, tables};
 
 impl Change<'_> {
@@ -13,7 +13,7 @@ impl Change<'_> {
         from: &FileRef,
         to: &PathRef,
         lock: Option<&LockProof>,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, LegacyRuleError> {
         let reached = rules::reach(self.store, user, from)?;
         let mut entry = reached.entry.clone();
         require(entry.parent != NO_PARENT, RejectionKind::InvalidRequest, "the root directory cannot be moved")?;
@@ -37,7 +37,7 @@ impl Change<'_> {
             EntryKind::Directory(extent) => *extent,
             EntryKind::File(content) => {
                 rules::check_lock(self.store, user, &entry, content, lock)?;
-                Extent::default()
+                LongestPath::default()
             }
         };
         let components = spot.path.components().len() + below.components as usize;

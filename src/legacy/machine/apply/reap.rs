@@ -1,6 +1,6 @@
 use super::Change;
 use crate::machine::rows::TRASH;
-use crate::machine::stop::Stop;
+use crate::machine::stop::LegacyRuleError;
 use crate::machine::tables::{self, keys};
 use crate::machine::{FileId, Outcome};
 const MAX_ROWS: u32 = 1000;
@@ -18,7 +18,7 @@ impl Place {
 }
 
 impl Change<'_> {
-    pub(super) fn reap(&mut self, limit: u32) -> Result<Outcome, Stop> {
+    pub(super) fn reap(&mut self, limit: u32) -> Result<Outcome, LegacyRuleError> {
         let limit = limit.clamp(1, MAX_ROWS);
         let mut rows = 0;
         let mut place = match tables::reaped_through(self.store)? {
@@ -36,7 +36,7 @@ impl Change<'_> {
         Ok(Outcome::Progress { rows, more })
     }
 
-    fn reap_from(&mut self, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, Stop> {
+    fn reap_from(&mut self, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, LegacyRuleError> {
         let children = tables::children(self.store, place.directory, &place.from, LOOK)?;
         if children.is_empty() {
             return self.leave(place, limit, rows);
@@ -58,7 +58,7 @@ impl Change<'_> {
         Ok(true)
     }
 
-    fn leave(&mut self, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, Stop> {
+    fn leave(&mut self, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, LegacyRuleError> {
         if place.directory == TRASH {
             let start = Place::start(TRASH);
             let started = place.from == start.from;

@@ -2,13 +2,13 @@ use std::collections::BTreeSet;
 
 use super::Change;
 use crate::machine::command::{MAX_REHOMES, Rehome, Slot};
-use crate::machine::rows::{Content, Entry, EntryKind, Placement, Repair, RepairReason, ServerState};
-use crate::machine::stop::{Stop, require, settle};
+use crate::machine::rows::{BlobOwner, Content, Entry, EntryKind, Repair, RepairReason, ServerState};
+use crate::machine::stop::{LegacyRuleError, require, settle};
 use crate::machine::tables::{self, MAX_COPIES};
 use crate::machine::{Fault, FileId, Outcome, RejectionKind, Replica};
 
 impl Change<'_> {
-    pub(super) fn rehome(&mut self, changes: &[Rehome]) -> Result<Outcome, Stop> {
+    pub(super) fn rehome(&mut self, changes: &[Rehome]) -> Result<Outcome, LegacyRuleError> {
         let bounded = (1..=MAX_REHOMES).contains(&changes.len());
         require(bounded, RejectionKind::InvalidRequest, "one command puts copies into 1 to 40 records")?;
         let mut refused = Vec::new();
@@ -84,7 +84,7 @@ impl Change<'_> {
                 self.list_garbage(replica.server_id, blob, replica.copy_id)?;
             }
         }
-        let placement = Placement { file_id, version: content.version };
+        let placement = BlobOwner { file_id, version: content.version };
         for (position, replica) in content.replicas.iter().enumerate() {
             tables::put_placement(self.store, replica.server_id, blob, &placement)?;
             self.count(replica, position, content.size, true)?;

@@ -1,6 +1,6 @@
 use super::Change;
 use crate::machine::rows::{Server, ServerState, SweepKind};
-use crate::machine::stop::{Stop, reject, require};
+use crate::machine::stop::{LegacyRuleError, reject, require};
 use crate::machine::tables::{self, Counter, MAX_SERVERS};
 use crate::machine::{Epoch, Fault, Incarnation, Outcome, RejectionKind, ServerId, ServerUuid};
 
@@ -10,7 +10,7 @@ const STEADY_MS: u64 = 10 * 60 * 1000;
 const FLAPS_FORGIVEN: u32 = 2;
 const FIRST_WAIT_MS: u64 = 10 * 1000;
 const MAX_WAIT_MS: u64 = 10 * 60 * 1000;
-pub(super) struct Applicant<'a> {
+pub(super) struct RegisteringServer<'a> {
     pub(super) uuid: ServerUuid,
     pub(super) url: &'a str,
     pub(super) zone: &'a str,
@@ -19,14 +19,14 @@ pub(super) struct Applicant<'a> {
     pub(super) next: Option<Incarnation>,
 }
 
-impl Applicant<'_> {
+impl RegisteringServer<'_> {
     fn continues(&self, server: &Server) -> bool {
         server.incarnation.is_none() || self.last == server.incarnation || self.next == server.incarnation
     }
 }
 
 impl Change<'_> {
-    pub(super) fn register_server(&mut self, applicant: &Applicant<'_>) -> Result<Outcome, Stop> {
+    pub(super) fn register_server(&mut self, applicant: &RegisteringServer<'_>) -> Result<Outcome, LegacyRuleError> {
         let invalid = RejectionKind::InvalidRequest;
         let plain = |text: &str, max: usize| text.len() <= max && !text.chars().any(char::is_control);
         let url = applicant.url;
@@ -91,7 +91,7 @@ impl Change<'_> {
         })
     }
 
-    fn back(&self, server: Server) -> Result<Server, Stop> {
+    fn back(&self, server: Server) -> Result<Server, LegacyRuleError> {
         let wait_ms = wait_ms(&server);
         let waited_ms = self.now.0.saturating_sub(server.changed_at.0);
         if server.state == ServerState::Down && waited_ms < wait_ms {
@@ -120,7 +120,7 @@ impl Change<'_> {
         })
     }
 
-    pub(super) fn server_down(&mut self, id: ServerId, epoch: Epoch) -> Result<Outcome, Stop> {
+    pub(super) fn server_down(&mut self, id: ServerId, epoch: Epoch) -> Result<Outcome, LegacyRuleError> {
         let mut server = self.serving(id, epoch)?;
         let steady = self.now.0.saturating_sub(server.changed_at.0) >= STEADY_MS;
         server.flaps = if steady { 1 } else { server.flaps.saturating_add(1) };
@@ -132,7 +132,7 @@ impl Change<'_> {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn server_full(&mut self, id: ServerId, epoch: Epoch, full: bool) -> Result<Outcome, Stop> {
+    pub(super) fn server_full(&mut self, id: ServerId, epoch: Epoch, full: bool) -> Result<Outcome, LegacyRuleError> {
         let mut server = self.serving(id, epoch)?;
         let was_full = std::mem::replace(&mut server.full, full);
         tables::put_server(self.store, &server)?;
@@ -142,7 +142,7 @@ impl Change<'_> {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn drain(&mut self, id: ServerId) -> Result<Outcome, Stop> {
+    pub(super) fn drain(&mut self, id: ServerId) -> Result<Outcome, LegacyRuleError> {
         let mut server = self.known_server(id)?;
         server.leaving = true;
         if server.state == ServerState::Up {
@@ -154,7 +154,7 @@ impl Change<'_> {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn undrain(&mut self, id: ServerId) -> Result<Outcome, Stop> {
+    pub(super) fn undrain(&mut self, id: ServerId) -> Result<Outcome, LegacyRuleError> {
         let mut server = self.known_server(id)?;
         server.leaving = false;
         let drains = server.state == ServerState::Draining;
@@ -172,7 +172,7 @@ impl Change<'_> {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn remove_server(&mut self, id: ServerId) -> Result<Outcome, Stop> {
+    pub(super) fn remove_server(&mut self, id: ServerId) -> Result<Outcome, LegacyRuleError> {
         let Some(server) = tables::server(self.store, id)? else { return Ok(Outcome::Done) };
         let invalid = RejectionKind::InvalidRequest;
         require(
@@ -210,13 +210,13 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn serving(&self, id: ServerId, epoch: Epoch) -> Result<Server, Stop> {
+    fn serving(&self, id: ServerId, epoch: Epoch) -> Result<Server, LegacyRuleError> {
         tables::server(self.store, id)?
             .filter(|server| server.serves(epoch))
             .ok_or_else(|| reject(RejectionKind::StaleState, format!("file server {id} is down or has another epoch")))
     }
 
-    fn known_server(&self, id: ServerId) -> Result<Server, Stop> {
+    fn known_server(&self, id: ServerId) -> Result<Server, LegacyRuleError> {
         tables::server(self.store, id)?.ok_or_else(|| {
             reject(RejectionKind::NotFound, format!("there is no file server {id}: see `ringmaster ring status`"))
         })

@@ -1,8 +1,8 @@
 use super::Change;
 use crate::machine::command::FileRef;
 use crate::machine::rows::{Grant, User};
-use crate::machine::rules::{self, Reached};
-use crate::machine::stop::{Stop, reject, require};
+use crate::machine::rules::{self, LegacyResolvedEntry};
+use crate::machine::stop::{LegacyRuleError, reject, require};
 use crate::machine::{Fault, Outcome, Permission, RejectionKind, UserId, tables};
 
 impl Change<'_> {
@@ -12,7 +12,7 @@ impl Change<'_> {
         file: &FileRef,
         with: &str,
         permission: Permission,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, LegacyRuleError> {
         let (reached, grantee) = self.owned(user, file, with)?;
         require(
             grantee.user_id != user,
@@ -24,7 +24,7 @@ impl Change<'_> {
         Ok(Outcome::Granted { file_id, username: grantee.username, permission })
     }
 
-    pub(super) fn unshare(&mut self, user: UserId, file: &FileRef, with: &str) -> Result<Outcome, Stop> {
+    pub(super) fn unshare(&mut self, user: UserId, file: &FileRef, with: &str) -> Result<Outcome, LegacyRuleError> {
         let (reached, grantee) = self.owned(user, file, with)?;
         let file_id = reached.entry.file_id;
         if tables::grant(self.store, grantee.user_id, file_id)?.is_none() {
@@ -35,7 +35,7 @@ impl Change<'_> {
         Ok(Outcome::Done)
     }
 
-    fn owned(&self, user: UserId, file: &FileRef, with: &str) -> Result<(Reached, User), Stop> {
+    fn owned(&self, user: UserId, file: &FileRef, with: &str) -> Result<(LegacyResolvedEntry, User), LegacyRuleError> {
         let reached = rules::reach(self.store, user, file)?;
         require(reached.is_owner(), RejectionKind::Forbidden, "only its owner may share this: ask the owner")?;
         let Some(id) = tables::user_id(self.store, with)? else {

@@ -1,7 +1,7 @@
 use super::Change;
 use crate::machine::command::MAX_COPIES_LISTED;
 use crate::machine::rows::{Sweep, SweepKind};
-use crate::machine::stop::{Stop, reject, require};
+use crate::machine::stop::{LegacyRuleError, reject, require};
 use crate::machine::tables;
 use crate::machine::{ClusterTime, Fault, FileId, Outcome, RejectionKind};
 pub(super) struct Advance<'a> {
@@ -13,18 +13,18 @@ pub(super) struct Advance<'a> {
 }
 
 impl Change<'_> {
-    pub(super) fn start_sweep(&mut self, kind: SweepKind) -> Result<Outcome, Stop> {
+    pub(super) fn start_sweep(&mut self, kind: SweepKind) -> Result<Outcome, LegacyRuleError> {
         self.begin(kind)?;
         Ok(Outcome::Done)
     }
 
-    pub(super) fn stop_sweep(&mut self, kind: SweepKind) -> Result<Outcome, Stop> {
+    pub(super) fn stop_sweep(&mut self, kind: SweepKind) -> Result<Outcome, LegacyRuleError> {
         let sweep = Sweep { since: self.now, through: None, short: false, resting: true };
         tables::put_sweep(self.store, kind, &sweep)?;
         Ok(Outcome::Done)
     }
 
-    pub(super) fn advance_sweep(&mut self, kind: SweepKind, advance: &Advance<'_>) -> Result<Outcome, Stop> {
+    pub(super) fn advance_sweep(&mut self, kind: SweepKind, advance: &Advance<'_>) -> Result<Outcome, LegacyRuleError> {
         let bounded = advance.owed.len() <= MAX_COPIES_LISTED;
         require(bounded, RejectionKind::InvalidRequest, "one command puts at most 250 files on the list of repairs")?;
         let stale = || reject(RejectionKind::StaleState, "this walk was stopped, or begun anew");

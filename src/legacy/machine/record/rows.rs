@@ -24,7 +24,9 @@ pub(crate) use cluster::PolicyWire;
 
 use super::Record;
 use super::scalar::*;
-use crate::machine::rows::{Content, Done, Entry, EntryKind, Extent, Lock, Placement, Token, User};
+use crate::machine::rows::{
+    BlobOwner, Content, Entry, EntryKind, LegacyOperationRecord, Lock, LongestPath, Token, User,
+};
 use crate::machine::{
     BlobId, ClusterTime, CopyId, Epoch, Fault, Fence, FileId, Permission, Replica, ServerId, UserId, Version, WallTime,
 };
@@ -258,13 +260,13 @@ record!(Entry as EntryWire, "entry":
     modified_at: WallTime(w.modified_at),
     kind: match need(w.kind, "kind of entry")? {
         KindWire::Directory(extent) => {
-            EntryKind::Directory(Extent { components: extent.components, bytes: extent.bytes })
+            EntryKind::Directory(LongestPath { components: extent.components, bytes: extent.bytes })
         }
         KindWire::File(content) => EntryKind::File(Box::new(Content::from_wire(content)?)),
     },
 });
 
-record!(Placement as PlacementWire, "placement":
+record!(BlobOwner as PlacementWire, "placement":
     |p| PlacementWire { file_id: p.file_id.0, version: p.version.0 },
     |w| Self { file_id: FileId(w.file_id), version: Version(w.version) });
 
@@ -316,7 +318,7 @@ record!(Lock as LockWire, "lock":
     wall_expires_at: WallTime(w.wall_expires_at),
 });
 
-record!(Done as DoneWire, "operation":
+record!(LegacyOperationRecord as DoneWire, "operation":
 |d| DoneWire {
     fingerprint: digest(&d.fingerprint),
     expires_at: d.expires_at.0,

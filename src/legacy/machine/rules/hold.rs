@@ -1,7 +1,7 @@
 use super::reach::reach_id;
 use crate::machine::command::{LockProof, Precondition};
 use crate::machine::rows::{Content, Entry, Lock};
-use crate::machine::stop::{Stop, reject, require};
+use crate::machine::stop::{LegacyRuleError, reject, require};
 use crate::machine::{Fault, FileId, ReadStore, RejectionKind, UserId, tables};
 
 pub(crate) fn check_lock(
@@ -10,7 +10,7 @@ pub(crate) fn check_lock(
     entry: &Entry,
     content: &Content,
     proof: Option<&LockProof>,
-) -> Result<(), Stop> {
+) -> Result<(), LegacyRuleError> {
     let lock = tables::lock(store, entry.file_id)?;
 
     match (lock, proof) {
@@ -36,7 +36,11 @@ fn proves(proof: &LockProof, lock: &Lock) -> bool {
     proof.fence == lock.fence && proof.mac_hash == lock.mac_hash
 }
 
-pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<(FileId, Lock), Stop> {
+pub(crate) fn held_lock(
+    store: &dyn ReadStore,
+    user: UserId,
+    proof: &LockProof,
+) -> Result<(FileId, Lock), LegacyRuleError> {
     let ended = || reject(RejectionKind::Locked, "this lock has ended, or the token is not yours: lock the file anew");
     let file = tables::locked_file(store, user, proof.fence)?.ok_or_else(ended)?;
     let lock =
@@ -51,12 +55,12 @@ fn is_live(store: &dyn ReadStore, file: FileId) -> Result<bool, Fault> {
     let owner = tables::known_entry(store, file)?.owner;
     match reach_id(store, owner, file) {
         Ok(_) => Ok(true),
-        Err(Stop::Rejected(_)) => Ok(false),
-        Err(Stop::Fault(fault)) => Err(fault),
+        Err(LegacyRuleError::Rejected(_)) => Ok(false),
+        Err(LegacyRuleError::Fault(fault)) => Err(fault),
     }
 }
 
-pub(crate) fn check_precondition(entry: &Entry, precondition: Option<&Precondition>) -> Result<(), Stop> {
+pub(crate) fn check_precondition(entry: &Entry, precondition: Option<&Precondition>) -> Result<(), LegacyRuleError> {
     let holds = match precondition {
         None | Some(Precondition::Exists) => true,
         Some(Precondition::OneOf(etags)) => {

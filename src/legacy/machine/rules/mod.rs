@@ -5,11 +5,11 @@ mod reach;
 mod spot;
 
 pub(crate) use hold::{check_lock, check_precondition, held_lock};
-pub(crate) use reach::{Reached, reach, reach_id, standing};
-pub(crate) use spot::{Spot, spot};
+pub(crate) use reach::{LegacyResolvedEntry, reach, reach_id, standing};
+pub(crate) use spot::{LegacyVacantPath, spot};
 
 use super::command::{FileRef, LockProof, Precondition};
-use super::stop::{Stop, reject, require};
+use super::stop::{LegacyRuleError, reject, require};
 use super::{ReadStore, RejectionKind, UserId};
 
 pub(crate) fn allow_update(
@@ -18,7 +18,7 @@ pub(crate) fn allow_update(
     file: &FileRef,
     precondition: Option<&Precondition>,
     lock: Option<&LockProof>,
-) -> Result<Reached, Stop> {
+) -> Result<LegacyResolvedEntry, LegacyRuleError> {
     let reached = reach(store, user, file)?;
     let Some(content) = reached.entry.content() else {
         return Err(reject(RejectionKind::InvalidRequest, "this is a directory: name a file below it"));

@@ -2,18 +2,18 @@ use crate::machine::answer::Access;
 use crate::machine::command::{FileRef, PathRef};
 use crate::machine::path::MAX_COMPONENTS;
 use crate::machine::rows::{Entry, NO_PARENT, TRASH, User};
-use crate::machine::stop::{Stop, reject};
+use crate::machine::stop::{LegacyRuleError, reject};
 use crate::machine::{Fault, FileId, FilePath, Permission, ReadStore, RejectionKind, UserId, tables};
 
 #[derive(Clone, Debug)]
-pub(crate) struct Reached {
+pub(crate) struct LegacyResolvedEntry {
     pub(crate) entry: Entry,
     pub(crate) path: FilePath,
     pub(crate) access: Access,
     pub(crate) inherited: Option<Access>,
 }
 
-impl Reached {
+impl LegacyResolvedEntry {
     pub(crate) fn is_owner(&self) -> bool {
         self.access == Access::Owner
     }
@@ -27,19 +27,19 @@ impl Reached {
     }
 }
 
-pub(crate) fn not_found() -> Stop {
+pub(crate) fn not_found() -> LegacyRuleError {
     reject(
         RejectionKind::NotFound,
         "there is no such file or directory, or it is not shared with you: GET /all lists what you can reach",
     )
 }
 
-pub(crate) fn standing(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
+pub(crate) fn standing(store: &dyn ReadStore, user: UserId) -> Result<User, LegacyRuleError> {
     tables::user(store, user)?
         .ok_or_else(|| reject(RejectionKind::Unauthenticated, "there is no such account: log in again"))
 }
 
-pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<User, Stop> {
+pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<User, LegacyRuleError> {
     let caller = standing(store, user)?;
     match &at.owner {
         None => Ok(caller),
@@ -78,14 +78,18 @@ fn access_of(permission: Permission) -> Access {
     }
 }
 
-pub(crate) fn reach(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Reached, Stop> {
+pub(crate) fn reach(
+    store: &dyn ReadStore,
+    user: UserId,
+    file: &FileRef,
+) -> Result<LegacyResolvedEntry, LegacyRuleError> {
     match file {
         FileRef::Id(id) => reach_id(store, user, *id),
         FileRef::Path(at) => reach_path(store, user, at),
     }
 }
 
-fn reach_path(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Reached, Stop> {
+fn reach_path(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<LegacyResolvedEntry, LegacyRuleError> {
     let owner = tree_of(store, user, at)?;
     let mut above = Vec::with_capacity(at.path.components().len());
     let mut id = owner.root;
@@ -97,7 +101,11 @@ fn reach_path(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Reach
     judge(store, user, entry, at.path.clone(), &above)
 }
 
-pub(crate) fn reach_id(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<Reached, Stop> {
+pub(crate) fn reach_id(
+    store: &dyn ReadStore,
+    user: UserId,
+    id: FileId,
+) -> Result<LegacyResolvedEntry, LegacyRuleError> {
     standing(store, user)?;
     let entry = tables::entry(store, id)?.ok_or_else(not_found)?;
     let mut above = Vec::new();
@@ -125,9 +133,15 @@ pub(crate) fn reach_id(store: &dyn ReadStore, user: UserId, id: FileId) -> Resul
     )
 }
 
-fn judge(store: &dyn ReadStore, user: UserId, entry: Entry, path: FilePath, above: &[FileId]) -> Result<Reached, Stop> {
+fn judge(
+    store: &dyn ReadStore,
+    user: UserId,
+    entry: Entry,
+    path: FilePath,
+    above: &[FileId],
+) -> Result<LegacyResolvedEntry, LegacyRuleError> {
     let inherited = access_through(store, user, entry.owner, above)?;
     let own = access_through(store, user, entry.owner, &[entry.file_id])?;
     let access = inherited.max(own).ok_or_else(not_found)?;
-    Ok(Reached { entry, path, access, inherited })
+    Ok(LegacyResolvedEntry { entry, path, access, inherited })
 }

@@ -2,11 +2,11 @@ use super::reach::{access_through, not_found, tree_of};
 use crate::machine::answer::Access;
 use crate::machine::command::PathRef;
 use crate::machine::rows::Entry;
-use crate::machine::stop::{Stop, reject, require};
+use crate::machine::stop::{LegacyRuleError, reject, require};
 use crate::machine::{FileId, FilePath, ReadStore, RejectionKind, UserId, tables};
 
 #[derive(Clone, Debug)]
-pub(crate) struct Spot {
+pub(crate) struct LegacyVacantPath {
     pub(crate) owner: UserId,
     pub(crate) path: FilePath,
     pub(crate) nearest: Entry,
@@ -14,13 +14,13 @@ pub(crate) struct Spot {
     pub(crate) access: Access,
 }
 
-impl Spot {
+impl LegacyVacantPath {
     pub(crate) fn missing(&self) -> &[String] {
         &self.path.components()[self.above.len() - 1..]
     }
 }
 
-pub(crate) fn spot(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Spot, Stop> {
+pub(crate) fn spot(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<LegacyVacantPath, LegacyRuleError> {
     let owner = tree_of(store, user, at)?;
     let mut above = vec![owner.root];
     let mut id = owner.root;
@@ -50,5 +50,5 @@ pub(crate) fn spot(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<
         RejectionKind::Forbidden,
         "you may only read this directory: ask its owner for a write grant",
     )?;
-    Ok(Spot { owner: owner.user_id, path: at.path.clone(), nearest, above, access })
+    Ok(LegacyVacantPath { owner: owner.user_id, path: at.path.clone(), nearest, above, access })
 }

@@ -97,7 +97,7 @@ pub(crate) fn read_u64(key: &[u8], table: Table) -> Result<u64, Fault> {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Ending {
+pub(crate) enum LegacyExpiry {
     Lock(FileId),
     Session(Sha256),
     Operation(UserId, String),
@@ -109,32 +109,32 @@ pub(crate) fn hold(id: HoldId) -> [u8; 16] {
     id.0.to_be_bytes()
 }
 
-pub(crate) fn expiry(at: ClusterTime, ending: &Ending) -> Vec<u8> {
+pub(crate) fn expiry(at: ClusterTime, ending: &LegacyExpiry) -> Vec<u8> {
     let (tag, key) = match ending {
-        Ending::Lock(file) => (1, lock(*file).to_vec()),
-        Ending::Session(token) => (2, token.0.to_vec()),
-        Ending::Operation(user, id) => (3, operation(*user, id)),
-        Ending::Garbage(server, blob, copy) => (4, garbage(*server, *blob, *copy)),
-        Ending::Hold(id) => (10, hold(*id).to_vec()),
+        LegacyExpiry::Lock(file) => (1, lock(*file).to_vec()),
+        LegacyExpiry::Session(token) => (2, token.0.to_vec()),
+        LegacyExpiry::Operation(user, id) => (3, operation(*user, id)),
+        LegacyExpiry::Garbage(server, blob, copy) => (4, garbage(*server, *blob, *copy)),
+        LegacyExpiry::Hold(id) => (10, hold(*id).to_vec()),
     };
     [&at.0.to_be_bytes()[..], &[tag], &key].concat()
 }
 
-pub(crate) fn read_expiry(key: &[u8]) -> Result<(ClusterTime, Ending), Fault> {
+pub(crate) fn read_expiry(key: &[u8]) -> Result<(ClusterTime, LegacyExpiry), Fault> {
     let fault = || bad(Table::Expiries);
     let (at, rest) = split_u64(key, Table::Expiries)?;
     let ending = match rest.split_first().ok_or_else(fault)? {
-        (1, file) => Ending::Lock(FileId(read_u64(file, Table::Expiries)?)),
-        (2, token) => Ending::Session(Sha256(token.try_into().map_err(|_| fault())?)),
+        (1, file) => LegacyExpiry::Lock(FileId(read_u64(file, Table::Expiries)?)),
+        (2, token) => LegacyExpiry::Session(Sha256(token.try_into().map_err(|_| fault())?)),
         (3, operation) => {
             let (user, id) = split_u64(operation, Table::Expiries)?;
-            Ending::Operation(UserId(user), String::from_utf8(id.to_vec()).map_err(|_| fault())?)
+            LegacyExpiry::Operation(UserId(user), String::from_utf8(id.to_vec()).map_err(|_| fault())?)
         }
         (4, copy) => {
             let (server, blob, copy) = read_garbage(copy)?;
-            Ending::Garbage(server, blob, copy)
+            LegacyExpiry::Garbage(server, blob, copy)
         }
-        (10, id) => Ending::Hold(HoldId(id.try_into().map(u128::from_be_bytes).map_err(|_| fault())?)),
+        (10, id) => LegacyExpiry::Hold(HoldId(id.try_into().map(u128::from_be_bytes).map_err(|_| fault())?)),
         _ => return Err(fault()),
     };
     Ok((ClusterTime(at), ending))

@@ -1,8 +1,8 @@
-use super::keys::{self, Ending};
+use super::keys::{self, LegacyExpiry};
 use super::{read, write};
 use crate::machine::command::Policy;
 use crate::machine::record::{Mark, Nothing, Number};
-use crate::machine::rows::{ClusterInfo, Done, Restore};
+use crate::machine::rows::{ClusterInfo, LegacyOperationRecord, Restore};
 use crate::machine::{ClusterTime, Fault, Fence, ReadStore, Store, Table, UserId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,19 +97,24 @@ pub(crate) fn put_policy(store: &mut dyn Store, policy: &Policy) -> Result<(), F
     write(store, Table::Policy, keys::ONLY, policy)
 }
 
-pub(crate) fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option<Done>, Fault> {
+pub(crate) fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option<LegacyOperationRecord>, Fault> {
     read(store, Table::Operations, &keys::operation(user, id))
 }
 
-pub(crate) fn put_operation(store: &mut dyn Store, user: UserId, id: &str, done: &Done) -> Result<(), Fault> {
+pub(crate) fn put_operation(
+    store: &mut dyn Store,
+    user: UserId,
+    id: &str,
+    done: &LegacyOperationRecord,
+) -> Result<(), Fault> {
     write(store, Table::Operations, &keys::operation(user, id), done)
 }
 
-pub(crate) fn put_expiry(store: &mut dyn Store, at: ClusterTime, ending: &Ending) -> Result<(), Fault> {
+pub(crate) fn put_expiry(store: &mut dyn Store, at: ClusterTime, ending: &LegacyExpiry) -> Result<(), Fault> {
     write(store, Table::Expiries, &keys::expiry(at, ending), &Nothing)
 }
 
-pub(crate) fn delete_expiry(store: &mut dyn Store, at: ClusterTime, ending: &Ending) -> Result<(), Fault> {
+pub(crate) fn delete_expiry(store: &mut dyn Store, at: ClusterTime, ending: &LegacyExpiry) -> Result<(), Fault> {
     store.delete(Table::Expiries, &keys::expiry(at, ending))
 }
 

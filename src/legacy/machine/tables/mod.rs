@@ -7,7 +7,7 @@ mod servers;
 mod tree;
 mod upkeep;
 
-pub(crate) use keys::Ending;
+pub(crate) use keys::LegacyExpiry;
 pub(crate) use meta::*;
 pub(crate) use people::*;
 pub(crate) use servers::*;

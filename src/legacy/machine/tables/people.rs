@@ -1,4 +1,4 @@
-use super::keys::{self, Ending};
+use super::keys::{self, LegacyExpiry};
 use super::{delete_expiry, put_expiry, read, stretch, write};
 use crate::machine::record::{Nothing, Number};
 use crate::machine::rows::{Grant, Lock, Token, User};
@@ -23,12 +23,12 @@ pub(crate) fn token(store: &dyn ReadStore, hash: &Sha256) -> Result<Option<Token
 
 pub(crate) fn put_token(store: &mut dyn Store, hash: &Sha256, token: &Token) -> Result<(), Fault> {
     write(store, Table::Tokens, &hash.0, token)?;
-    put_expiry(store, token.expires_at, &Ending::Session(*hash))
+    put_expiry(store, token.expires_at, &LegacyExpiry::Session(*hash))
 }
 
 pub(crate) fn delete_token(store: &mut dyn Store, hash: &Sha256, token: &Token) -> Result<(), Fault> {
     store.delete(Table::Tokens, &hash.0)?;
-    delete_expiry(store, token.expires_at, &Ending::Session(*hash))
+    delete_expiry(store, token.expires_at, &LegacyExpiry::Session(*hash))
 }
 
 pub(crate) fn grant(store: &dyn ReadStore, user: UserId, file: FileId) -> Result<Option<Permission>, Fault> {
@@ -61,11 +61,11 @@ pub(crate) fn locked_file(store: &dyn ReadStore, owner: UserId, fence: Fence) ->
 pub(crate) fn put_lock(store: &mut dyn Store, file: FileId, lock: &Lock) -> Result<(), Fault> {
     write(store, Table::Locks, &keys::lock(file), lock)?;
     write(store, Table::LocksByOwner, &keys::lock_by_owner(lock.owner, lock.fence), &Number(file.0))?;
-    put_expiry(store, lock.expires_at, &Ending::Lock(file))
+    put_expiry(store, lock.expires_at, &LegacyExpiry::Lock(file))
 }
 
 pub(crate) fn delete_lock(store: &mut dyn Store, file: FileId, lock: &Lock) -> Result<(), Fault> {
     store.delete(Table::Locks, &keys::lock(file))?;
     store.delete(Table::LocksByOwner, &keys::lock_by_owner(lock.owner, lock.fence))?;
-    delete_expiry(store, lock.expires_at, &Ending::Lock(file))
+    delete_expiry(store, lock.expires_at, &LegacyExpiry::Lock(file))
 }

@@ -1,7 +1,7 @@
 use super::keys;
 use super::{read, write};
 use crate::machine::record::{Record, RingOrder};
-use crate::machine::rows::{Placement, Server};
+use crate::machine::rows::{BlobOwner, Server};
 use crate::machine::{BlobId, Fault, ReadStore, ServerId, Store, Table};
 pub(crate) const MAX_SERVERS: usize = 1000;
 
@@ -30,7 +30,7 @@ pub(crate) fn put_ring(store: &mut dyn Store, order: Vec<ServerId>) -> Result<()
     write(store, Table::Ring, keys::ONLY, &RingOrder(order))
 }
 
-pub(crate) fn placement(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<Option<Placement>, Fault> {
+pub(crate) fn placement(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<Option<BlobOwner>, Fault> {
     read(store, Table::Placements, &keys::placement(server, blob))
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn put_placement(
     store: &mut dyn Store,
     server: ServerId,
     blob: BlobId,
-    placement: &Placement,
+    placement: &BlobOwner,
 ) -> Result<(), Fault> {
     write(store, Table::Placements, &keys::placement(server, blob), placement)
 }

@@ -1,6 +1,6 @@
-use super::keys::{self, Ending};
+use super::keys::{self, LegacyExpiry};
 use super::{delete_expiry, put_expiry, read, write};
-use crate::machine::rows::{Garbage, Hold, Repair, Sweep, SweepKind};
+use crate::machine::rows::{Garbage, LegacyBackupHold, Repair, Sweep, SweepKind};
 use crate::machine::{BlobId, CopyId, Fault, FileId, HoldId, ReadStore, ServerId, Store, Table};
 
 pub(crate) fn garbage(
@@ -26,7 +26,7 @@ pub(crate) fn delete_garbage(store: &mut dyn Store, server: ServerId, blob: Blob
     store.delete(Table::Garbage, &keys::garbage(server, blob, copy))
 }
 
-pub(crate) fn hold(store: &dyn ReadStore, id: HoldId) -> Result<Option<Hold>, Fault> {
+pub(crate) fn hold(store: &dyn ReadStore, id: HoldId) -> Result<Option<LegacyBackupHold>, Fault> {
     read(store, Table::Holds, &keys::hold(id))
 }
 
@@ -34,14 +34,14 @@ pub(crate) fn holds(store: &dyn ReadStore, limit: usize) -> Result<usize, Fault>
     Ok(store.scan(Table::Holds, &[], None, limit)?.len())
 }
 
-pub(crate) fn put_hold(store: &mut dyn Store, id: HoldId, hold: &Hold) -> Result<(), Fault> {
+pub(crate) fn put_hold(store: &mut dyn Store, id: HoldId, hold: &LegacyBackupHold) -> Result<(), Fault> {
     write(store, Table::Holds, &keys::hold(id), hold)?;
-    put_expiry(store, hold.expires_at, &Ending::Hold(id))
+    put_expiry(store, hold.expires_at, &LegacyExpiry::Hold(id))
 }
 
-pub(crate) fn delete_hold(store: &mut dyn Store, id: HoldId, hold: &Hold) -> Result<(), Fault> {
+pub(crate) fn delete_hold(store: &mut dyn Store, id: HoldId, hold: &LegacyBackupHold) -> Result<(), Fault> {
     store.delete(Table::Holds, &keys::hold(id))?;
-    delete_expiry(store, hold.expires_at, &Ending::Hold(id))
+    delete_expiry(store, hold.expires_at, &LegacyExpiry::Hold(id))
 }
 pub(crate) const MAX_COPIES: u8 = 5;
 

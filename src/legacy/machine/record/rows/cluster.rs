@@ -1,7 +1,7 @@
 use crate::machine::command::Policy;
 use crate::machine::record::Record;
 use crate::machine::record::scalar::*;
-use crate::machine::rows::{ClusterInfo, Garbage, Hold, Repair, Restore, Server, Sweep};
+use crate::machine::rows::{ClusterInfo, Garbage, LegacyBackupHold, Repair, Restore, Server, Sweep};
 use crate::machine::{ClusterId, ClusterTime, Epoch, Fault, FileId, Incarnation, ServerId, ServerUuid, WallTime};
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -120,7 +120,7 @@ pub(crate) struct RestoreWire {
     done: bool,
 }
 
-record!(Hold as HoldWire, "hold":
+record!(LegacyBackupHold as HoldWire, "hold":
     |h| HoldWire { since: h.since.0, expires_at: h.expires_at.0 },
     |w| Self { since: ClusterTime(w.since), expires_at: ClusterTime(w.expires_at) });
 
