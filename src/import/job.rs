@@ -49,7 +49,8 @@ pub struct ImportOptions {
     pub jobs: usize,
 }
 
-/// A bucket, with the facts about it that S3 does not show.
+/// The destination bucket of an import, with the details that the caller must supply because they cannot be read
+/// through the S3 API.
 pub struct ImportTarget {
     pub bucket: String,
     /// The name of the importing account.

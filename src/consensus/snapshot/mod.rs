@@ -84,7 +84,8 @@ impl SnapshotFiles {
         self.0.sender
     }
 
-    /// Runs `verify` unless it has passed since the last complete transfer, so that an interrupted one resumes at once.
+    /// Runs `verify` before this snapshot is sent, and remembers a success, so that an interrupted transfer resumes
+    /// without another check. `send` forgets the success once it has sent all files.
     pub(crate) fn verify_once(&self, verify: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
         if !self.0.verified.load(Ordering::Acquire) {
             verify()?;
@@ -185,7 +186,8 @@ impl SnapshotStore {
         self.finish_unless(&dir, &mark, |_| false)
     }
 
-    /// Adds a received snapshot, or one from another node's folder, to this store.
+    /// Makes a snapshot that Raft has installed the current one, unless the current one is at least as new. If its
+    /// database is outside this store's directory, it is first cloned into it.
     ///
     /// # Errors
     /// When the disk fails.

@@ -84,7 +84,8 @@ pub async fn missing_contents(node: &SharedNode, contents: Vec<ContentId>) -> Ap
 /// Completes the restore and opens the cluster to users' changes.
 ///
 /// # Errors
-/// When something is missing.
+/// When the numbers of restored rows differ from `counts`, a restored content is unreferenced, or the backup lacks a
+/// row that a bucket needs.
 pub async fn restore_done(node: &SharedNode, backup: Sha256, counts: RestoreDoneRequest) -> ApiResult<()> {
     let RestoreDoneRequest {
         entries,

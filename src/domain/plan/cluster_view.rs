@@ -53,8 +53,8 @@ impl GracePeriods {
         let grace_ms = self.lone_ms.min(self.out_ms);
         match server.awaited_until {
             Some(until) => until,
-            // The server was leaving, or there is no grace period. Use zero, because a clock may be slightly behind the
-            // log.
+            // The server was leaving, or there is no grace period, so repair must not wait. Return zero rather than
+            // `changed_at`, which could still be in the future for a caller whose clock is slightly behind.
             None if server.leaving || grace_ms == 0 => ClusterTime(0),
             None => server.changed_at.plus_ms(grace_ms),
         }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use crate::{Fault, FileId, GroupId, Permission, ReadStore, UserId, tables};
 
-/// The number of rows looked up after which all grants are read at once. It is about a tenth of the cost of reading
-/// every grant of 100 full groups.
+/// The number of rows looked up after which all grants are read at once. These lookups cost about a tenth as much as
+/// that read does in the worst case: a user in 100 groups, each with the maximum of 250 grants.
 const MAX_LOOKUPS: usize = 1_000;
 const PAGE: usize = 256;
 

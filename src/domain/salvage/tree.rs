@@ -90,7 +90,8 @@ fn holder(store: &dyn ReadStore, entry: &Entry) -> Result<Option<FileId>, Fault>
     Ok(deleted.or(live.map(|live| live.file_id)))
 }
 
-/// Links an entry after its ancestors, because linking a file can move their names from the table `Bare` to `Names`.
+/// Links an entry's ancestors first, and then the entry. A directory's name is in the table `Bare` while no file is
+/// below it. Linking a file moves its ancestors' names from there to `Names`, so they must already exist.
 fn link(salvage: &mut Salvage<'_>, entry: Entry) -> Result<(), Fault> {
     let mut pending = vec![entry];
     while let Some(mut entry) = pending.pop() {

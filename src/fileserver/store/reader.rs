@@ -176,8 +176,8 @@ impl CopyReader {
             }
             CopyReaderSource::File(file) => {
                 match file.read(&self.store, start..stop, self.from_disk, self.for_repair) {
-                    // One unreadable sector fails the read of the whole block. Retry chunk by chunk, because no other
-                    // copy may have the chunks before it intact.
+                    // One unreadable sector fails the read of the whole block. Retry chunk by chunk to return the
+                    // chunks before that sector, because they might be damaged in every other copy.
                     Err((good, _)) if good.is_empty() && stop - start > CHUNK_BYTES => {
                         self.block = CHUNK_BYTES;
                         return self.next_block();
