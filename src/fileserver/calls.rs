@@ -44,7 +44,7 @@ pub(super) enum DirectoryCallError {
 }
 
 #[derive(Clone)]
-pub(super) struct DirectoryCalls {
+pub(super) struct DirectoryPeerClient {
     credentials: MemberCredentials,
     members: MemberClients,
     /// Sent with every call; see [`MACHINE_HEADER`].
@@ -57,7 +57,7 @@ pub(super) struct DirectoryCalls {
     guard: Option<Arc<GenerationGuard>>,
 }
 
-impl DirectoryCalls {
+impl DirectoryPeerClient {
     pub(super) fn new(credentials: MemberCredentials) -> Self {
         let build = |client: reqwest::ClientBuilder| client.tcp_nodelay(true).connect_timeout(CONNECT_TIMEOUT);
         Self {

@@ -17,7 +17,7 @@ use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::calls::{DirectoryCallError, DirectoryCalls};
+use super::calls::{DirectoryCallError, DirectoryPeerClient};
 use super::transfer::blocking;
 use super::view::MembershipView;
 use ringmaster_listener::ListenerTls;
@@ -71,7 +71,7 @@ impl SiblingDisks {
         };
         let mut unavailable = None;
         for credentials in sponsors {
-            match DirectoryCalls::new(credentials).join(node, request).await {
+            match DirectoryPeerClient::new(credentials).join(node, request).await {
                 Ok(response) => return Some(Ok(response)),
                 Err(error @ DirectoryCallError::Refused { status, .. }) if status.is_server_error() => {
                     unavailable = Some(Err(error));
@@ -251,7 +251,7 @@ impl FileServerEnrollment {
     pub(super) async fn run(
         self: Arc<Self>,
         uuid: ServerUuid,
-        calls: DirectoryCalls,
+        calls: DirectoryPeerClient,
         mut view: watch::Receiver<MembershipView>,
         siblings: Arc<SiblingDisks>,
     ) -> anyhow::Result<()> {
@@ -311,7 +311,7 @@ impl FileServerEnrollment {
     async fn request_certificate(
         &self,
         uuid: ServerUuid,
-        calls: &DirectoryCalls,
+        calls: &DirectoryPeerClient,
         nodes: &[String],
         siblings: &SiblingDisks,
     ) -> Result<JoinResponse, Option<String>> {
@@ -345,11 +345,11 @@ impl FileServerEnrollment {
     }
 
     /// A client that trusts the same CAs, and presents no certificate.
-    fn without_certificate(&self) -> Option<DirectoryCalls> {
+    fn without_certificate(&self) -> Option<DirectoryPeerClient> {
         let authorities = self.credentials.authorities();
         let credentials = MemberCredentials::new(*authorities.first()?, self.clock.clone());
         credentials.believe(authorities);
-        Some(DirectoryCalls::new(credentials))
+        Some(DirectoryPeerClient::new(credentials))
     }
 }
 

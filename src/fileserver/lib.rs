@@ -49,7 +49,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use self::calls::DirectoryCalls;
+use self::calls::DirectoryPeerClient;
 use self::crash_verification::CrashVerification;
 use self::damage::report_damage;
 pub use self::disks::{DiskList, DiskOpenHooks, MultiDiskServer, check_folders, start_disks};
@@ -233,7 +233,7 @@ fn launch(
         let enrollment = Arc::new(enrollment);
         let identity = Arc::new(Mutex::new(identity));
         let generation = GenerationGuard::new(&identity, Arc::clone(&store));
-        let calls = DirectoryCalls::new(enrollment.credentials.clone()).on_machine(machine).on_disk(&data_dir);
+        let calls = DirectoryPeerClient::new(enrollment.credentials.clone()).on_machine(machine).on_disk(&data_dir);
         let calls = calls.guarded_by(Arc::clone(&generation));
         let identity = (identity, enrollment.readmission(uuid));
         let known = (calls.clone(), clock.clone());

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use super::calls::{DirectoryCallError, DirectoryCalls};
+use super::calls::{DirectoryCallError, DirectoryPeerClient};
 pub(super) use super::identity::lock_identity;
 use super::identity::{AdmitError, FileServerIdentity, PendingRegistration, UnverifiedWrites};
 use super::metrics::FileServerMetrics;
@@ -103,7 +103,7 @@ pub(super) struct FileServerMembership {
     identity: Arc<Mutex<FileServerIdentity>>,
     store: Arc<BlobStore>,
     metrics: Arc<FileServerMetrics>,
-    calls: DirectoryCalls,
+    calls: DirectoryPeerClient,
     clock: SharedClock,
     register_request: RegisterRequest,
     /// The generation that admitted this server last.
@@ -145,7 +145,7 @@ impl FileServerMembership {
         (identity, readmission): (Arc<Mutex<FileServerIdentity>>, Option<JoinRequest>),
         store: Arc<BlobStore>,
         metrics: Arc<FileServerMetrics>,
-        (calls, clock): (DirectoryCalls, SharedClock),
+        (calls, clock): (DirectoryPeerClient, SharedClock),
         (url, zone): (String, String),
         directory: &[String],
     ) -> anyhow::Result<(Self, watch::Receiver<MembershipView>)> {

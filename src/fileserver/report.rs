@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::calls::{DirectoryCallError, DirectoryCalls};
+use super::calls::{DirectoryCallError, DirectoryPeerClient};
 use super::view::MembershipView;
 use ringmaster_protocol::inventory::{InventoryReport, InventoryResponse, InventorySum};
 use ringmaster_types::{Epoch, ServerId};
@@ -15,7 +15,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 pub(super) struct InventoryReportSender {
     /// Names the kind of report in log messages.
     description: &'static str,
-    calls: DirectoryCalls,
+    calls: DirectoryPeerClient,
     view: watch::Receiver<MembershipView>,
     /// A wrapping counter that selects the node. It advances only after a failure.
     node_index: usize,
@@ -25,7 +25,11 @@ pub(super) struct InventoryReportSender {
 }
 
 impl InventoryReportSender {
-    pub(super) fn new(description: &'static str, calls: DirectoryCalls, view: watch::Receiver<MembershipView>) -> Self {
+    pub(super) fn new(
+        description: &'static str,
+        calls: DirectoryPeerClient,
+        view: watch::Receiver<MembershipView>,
+    ) -> Self {
         Self { description, calls, view, node_index: 0, failures: 0, last_failure: None }
     }
 

@@ -21,14 +21,14 @@ pub(super) struct GroupGrants {
     pub(super) all: Option<BTreeMap<FileId, Permission>>,
 }
 
-type Cache = RefCell<BTreeMap<UserId, GroupGrants>>;
+type GroupGrantCache = RefCell<BTreeMap<UserId, GroupGrants>>;
 
 impl GroupGrants {
     /// Runs `query` with the command's cache, or with an empty one if there is no command or it has changed a grant.
     pub(super) fn with<T>(store: &dyn ReadStore, user: UserId, query: impl FnOnce(&mut Self) -> T) -> T {
         let work = store.work().filter(|work| !work.has_changed_grants.get());
-        let cache = work.map(|work| work.group_grants.get_or_init(|| Box::new(Cache::default())));
-        match cache.and_then(|cache| cache.downcast_ref::<Cache>()) {
+        let cache = work.map(|work| work.group_grants.get_or_init(|| Box::new(GroupGrantCache::default())));
+        match cache.and_then(|cache| cache.downcast_ref::<GroupGrantCache>()) {
             Some(cache) => query(cache.borrow_mut().entry(user).or_default()),
             None => query(&mut Self::default()),
         }
