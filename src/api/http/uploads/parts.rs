@@ -89,7 +89,7 @@ async fn read_part(caller: &Caller, id: &str, parts: &Parts) -> ApiResult<(PartR
     let number =
         request.part.as_deref().ok_or_else(|| ApiError::invalid("no part is specified: send part=… (1 to 10000)"))?;
     let number: u32 =
-        number.parse().map_err(|_| ApiError::invalid("the part number is missing: send part=… (1 to 10000)"))?;
+        number.parse().map_err(|_| ApiError::invalid("the part number is invalid: send part=… (1 to 10000)"))?;
     if let Some(purpose) = purpose_if_conditional(caller, upload_id, &parts.headers).await? {
         conditions::check_repeated(&purpose, &parts.headers)?;
     }
