@@ -142,10 +142,8 @@ impl Scrubber {
             let wait = match self.settings.interval.as_millis() {
                 0 => MAX_WAIT,
                 interval => {
-                    let now = self.clock.wall_ms();
-                    // A clock that was set back must not keep the scrubber waiting for longer than an interval.
-                    let started = self.progress.begun_wall_ms.map(|started| started.min(now));
-                    let left = started.map_or(0, |started| interval.saturating_sub(u128::from(now - started)));
+                    let elapsed = self.progress.ms_since_start(self.clock.wall_ms());
+                    let left = elapsed.map_or(0, |elapsed| interval.saturating_sub(u128::from(elapsed)));
                     Duration::from_millis(u64::try_from(left).unwrap_or(u64::MAX)).min(MAX_WAIT)
                 }
             };

@@ -72,6 +72,14 @@ impl ScrubProgress {
         });
     }
 
+    /// The time since the latest pass began. A start in the future is moved to the present, so that a clock that was
+    /// set back delays the next pass by one interval at most.
+    pub(super) fn ms_since_start(&mut self, now_wall_ms: u64) -> Option<u64> {
+        let start = self.begun_wall_ms.as_mut()?;
+        *start = now_wall_ms.min(*start);
+        Some(now_wall_ms - *start)
+    }
+
     /// How many bytes of this copy the pass has verified.
     pub(super) fn offset_in(&self, copy: &CopyRecord) -> u64 {
         match self.pass.as_ref().and_then(|pass| pass.within) {
@@ -147,6 +155,14 @@ impl ScrubProgressFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn time_passes_after_the_clock_was_set_back() {
+        let mut progress = ScrubProgress::default();
+        progress.begin(1_000_000, false);
+        assert_eq!(progress.ms_since_start(500), Some(0));
+        assert_eq!(progress.ms_since_start(800), Some(300));
+    }
 
     #[test]
     fn fuzz_progress_file() {
