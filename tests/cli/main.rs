@@ -1,5 +1,6 @@
 //! The command line as a script sees it: exit codes, standard output and error, and the files left on disk.
 
+mod cargo_config;
 mod parallel;
 mod portability;
 mod resume;
