@@ -53,6 +53,7 @@ const MOVED: &[(&str, &str)] = &[
 
 /// Logging modules that moved after 0.2.0, and their current paths. Add an entry when you move or rename such a module.
 const RENAMED: &[(&str, &str)] = &[
+    ("ringmaster_consensus::handle::replicas", "ringmaster_consensus::handle::comparison"),
     ("ringmaster_directory::transfer::places", "ringmaster_directory::transfer::locations"),
     ("ringmaster_fileserver::joining", "ringmaster_fileserver::enrollment"),
     ("ringmaster_fileserver::stock", "ringmaster_fileserver::startup_scan"),
@@ -122,6 +123,7 @@ mod tests {
                 "ringmaster_fileserver::startup_scan",
                 LevelFilter::OFF,
             ),
+            ("ringmaster_consensus::handle::replicas", "ringmaster_consensus::handle::comparison", LevelFilter::TRACE),
             ("warn,ringmaster=debug", scheduler, LevelFilter::DEBUG),
             ("warn,ringmaster::directory::replication=debug", scheduler, LevelFilter::DEBUG),
             ("warn,ringmaster::directory::welcome=error", setup_code, LevelFilter::ERROR),
