@@ -30,11 +30,13 @@ impl TusMetadata {
         let invalid = || ApiError::invalid("Upload-Metadata is not valid: send `key base64,key base64`");
         let (mut values, mut redacted) = (Vec::<(String, String)>::new(), Vec::new());
         for line in headers.get_all(METADATA) {
-            for pair in line.to_str().map_err(|_| invalid())?.split(',') {
+            // A stored header has no tabs. They are replaced first, so that it has the keys that were checked here.
+            let line = line.to_str().map_err(|_| invalid())?.replace('\t', " ");
+            for pair in line.split(',') {
                 let (key, value) = pair.trim().split_once(' ').unwrap_or((pair.trim(), ""));
                 let bytes = BASE64_STANDARD.decode(value.trim()).map_err(|_| invalid())?;
                 if key != "lock_token" {
-                    redacted.push(pair);
+                    redacted.push(pair.to_owned());
                 }
                 if !KEYS.contains(&key) {
                     continue;
@@ -47,7 +49,7 @@ impl TusMetadata {
                 values.push((key.to_owned(), value));
             }
         }
-        Ok(Self { values, redacted: redacted.join(",").replace('\t', " ").trim().to_owned() })
+        Ok(Self { values, redacted: redacted.join(",").trim().to_owned() })
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
@@ -124,6 +126,14 @@ mod tests {
             let again = read(metadata.redacted.as_bytes()).expect("what is stored can be read");
             assert_eq!((again.get("path"), again.get("lock_token")), (metadata.get("path"), None));
         });
+    }
+
+    #[test]
+    fn a_tab_ends_a_key_as_a_space_does() {
+        let metadata = read(b"lock_token\tc2VjcmV0,\tpath\tL2E=").expect("tabs are white space");
+        assert_eq!((metadata.get("path"), metadata.get("lock_token")), (Some("/a"), Some("secret")));
+        assert_eq!(metadata.redacted, "path L2E=");
+        assert!(read(b"file\tname L2E=").is_none() && read(b"lock_token\tsecret").is_none());
     }
 
     #[test]
