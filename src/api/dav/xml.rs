@@ -66,7 +66,7 @@ impl DavPropertyName {
         if namespace == DAV {
             format!("<D:{local}>{value}</D:{local}>")
         } else {
-            format!("<{local} xmlns=\"{}\">{value}</{local}>", escaped(namespace))
+            format!("<{local} xmlns=\"{}\">{value}</{local}>", escaped_attribute(namespace))
         }
     }
 }
@@ -207,16 +207,15 @@ fn write_content(node: Node<'_, '_>, max_depth: usize, into: &mut String) -> Api
             into.push_str(&escaped(child.text().unwrap_or("")));
         } else if child.is_element() {
             let name = DavPropertyName::of(child);
-            let _ = write!(into, "<{} xmlns=\"{}\"", name.local, escaped(&name.namespace));
+            let _ = write!(into, "<{} xmlns=\"{}\"", name.local, escaped_attribute(&name.namespace));
             for (at, attribute) in child.attributes().enumerate() {
-                // An XML parser would normalize a literal newline or tab in an attribute to a space.
-                let value = escaped(attribute.value()).replace('\n', "&#10;").replace('\t', "&#9;");
+                let value = escaped_attribute(attribute.value());
                 let local = attribute.name();
                 let _ = match attribute.namespace() {
                     None => write!(into, " {local}=\"{value}\""),
                     Some(XML) => write!(into, " xml:{local}=\"{value}\""),
                     Some(namespace) => {
-                        write!(into, " xmlns:a{at}=\"{}\" a{at}:{local}=\"{value}\"", escaped(namespace))
+                        write!(into, " xmlns:a{at}=\"{}\" a{at}:{local}=\"{value}\"", escaped_attribute(namespace))
                     }
                 };
             }
@@ -226,6 +225,11 @@ fn write_content(node: Node<'_, '_>, max_depth: usize, into: &mut String) -> Api
         }
     }
     Ok(())
+}
+
+/// Escapes an attribute value or a namespace, in which a parser would normalize a literal newline or tab to a space.
+fn escaped_attribute(text: &str) -> String {
+    escaped(text).replace('\n', "&#10;").replace('\t', "&#9;")
 }
 
 /// Returns a stored value as XML. Other APIs accept any text, so a value that is not well-formed is escaped.
@@ -281,6 +285,17 @@ mod tests {
         let again =
             format!("<D:propertyupdate xmlns:D='DAV:'><D:set><D:prop>{shown}</D:prop></D:set></D:propertyupdate>");
         assert_eq!(changes(&again).expect("it is valid")[0], read[0]);
+    }
+
+    #[test]
+    fn namespaces_keep_their_white_space() {
+        let set = |property: &str| {
+            let text = format!("<propertyupdate xmlns='DAV:'><set><prop>{property}</prop></set></propertyupdate>");
+            changes(&text).expect("it is valid").remove(0)
+        };
+        let (name, value) = set("<o:a xmlns:o='urn:&#9;&#10;&#13;x'><o:in o:at='1'/></o:a>");
+        let shown = name.element(value.as_deref().expect("it is set"));
+        assert_eq!(set(&shown), (name, value));
     }
 
     #[test]
