@@ -399,7 +399,7 @@ fn write(path: &Path, record: &ServerCredentialsRecord) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_testkit::fuzz::try_bytes;
+    use ringmaster_testkit::fuzz::try_file_contents;
 
     #[test]
     fn fuzz_credentials_json() {
@@ -411,7 +411,7 @@ mod tests {
         let valid = format!(r#"{{"format":{FORMAT},"seed":"{digest}",{keys},"given":{given}}}"#);
         std::fs::write(&path, &valid).expect("written");
         assert!(read(&path).expect("a valid record is read").is_some());
-        try_bytes(&[&valid], |bytes| {
+        try_file_contents(&[&valid], |bytes| {
             std::fs::write(&path, bytes).expect("written");
             if let Ok(Some(record)) = read(&path) {
                 write(&path, &record).expect("written");

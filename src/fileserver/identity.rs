@@ -430,7 +430,7 @@ fn write(dir: &Path, record: &ServerIdentityRecord) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ringmaster_testkit::fuzz::try_bytes;
+    use ringmaster_testkit::fuzz::try_file_contents;
 
     #[test]
     fn second_power_cut_does_not_shrink_unverified_range() {
@@ -458,7 +458,7 @@ mod tests {
         drop(FileServerIdentity::open(dir.path(), &SharedClock::system()).expect("a fresh one"));
         let path = dir.path().join(IDENTITY_FILE);
         let valid = std::fs::read(&path).expect("it was made");
-        try_bytes(&[&valid], |bytes| {
+        try_file_contents(&[&valid], |bytes| {
             std::fs::write(&path, bytes).expect("written");
             if let Ok(Some(record)) = read(dir.path()) {
                 write(dir.path(), &record).expect("written");

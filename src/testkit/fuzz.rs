@@ -1,19 +1,24 @@
 //! Fuzzes parsers with random bytes and with mutations of valid input.
 //!
-//! Each parser is fuzzed for a fraction of a second, or for `RINGMASTER_TEST_BENT_SECS`. A failing input is minimized
-//! and printed. `docs/develop/testing.md` has the command for a long run.
+//! Each parser is fuzzed for a fraction of a second, or for `RINGMASTER_TEST_BENT_SECS`. If only `PROPTEST_RNG_SEED` is
+//! set, the number of inputs is fixed instead, so that every run tries the same ones. A failing input is minimized and
+//! printed. `docs/develop/testing.md` has the command for a long run.
 
 use std::fmt;
 use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use proptest::test_runner::{Config, TestRunner};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 /// Default fuzzing time per parser.
 const DEFAULT_DURATION: Duration = Duration::from_millis(150);
-/// Number of cases between checks of the elapsed time.
+/// Number of cases in a round. The budget is checked between rounds.
 const CASES: u32 = 64;
+/// Rounds with a fixed seed: what the fastest parser completes in [`DEFAULT_DURATION`] in a debug build, rounded up.
+const SEEDED_ROUNDS: u32 = 400;
+/// The same for tests that write each input to a file.
+const SEEDED_FILE_ROUNDS: u32 = 12;
 /// Length limit for random inputs. Valid inputs may be longer.
 const MAX_RANDOM_LEN: usize = 300;
 /// Inputs are short, so a parser that takes longer is looping. The limit is generous because machines are shared.
@@ -97,28 +102,40 @@ fn bytes(valid: Vec<Vec<u8>>) -> impl Strategy<Value = FuzzInput> {
     prop_oneof![1 => random, 9 => mutated].prop_map(FuzzInput)
 }
 
-fn fuzz_duration() -> Duration {
-    let configured = std::env::var("RINGMASTER_TEST_BENT_SECS").ok();
-    configured.map_or(DEFAULT_DURATION, |text| {
-        Duration::from_secs(text.parse().expect("RINGMASTER_TEST_BENT_SECS is a number"))
-    })
+/// Returns a function that reports, given the number of completed rounds, whether the budget is spent.
+fn budget(seeded_rounds: u32) -> impl Fn(u32) -> bool {
+    let duration = std::env::var("RINGMASTER_TEST_BENT_SECS")
+        .ok()
+        .map(|text| Duration::from_secs(text.parse().expect("RINGMASTER_TEST_BENT_SECS is a number")));
+    let (begun, seed) = (Instant::now(), Config::default().rng_seed);
+    move |rounds| match (duration, seed) {
+        (None, RngSeed::Fixed(_)) => rounds >= seeded_rounds,
+        _ => begun.elapsed() >= duration.unwrap_or(DEFAULT_DURATION),
+    }
 }
 
 /// Calls `read` with random bytes and mutations of `valid`. `read` reports a bug by panicking.
 #[track_caller]
 pub fn try_bytes<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
-    let begun = Instant::now();
-    try_bytes_until(valid, read, || begun.elapsed() >= fuzz_duration());
+    try_bytes_until(valid, read, Config::default().rng_seed, budget(SEEDED_ROUNDS));
+}
+
+/// Like `try_bytes`, for a `read` that is slow because it writes each input to a file.
+#[track_caller]
+pub fn try_file_contents<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
+    try_bytes_until(valid, read, Config::default().rng_seed, budget(SEEDED_FILE_ROUNDS));
 }
 
 /// Runs rounds of [`CASES`] inputs, at least one, until `is_done`.
 #[track_caller]
-fn try_bytes_until<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8]), mut is_done: impl FnMut() -> bool) {
+fn try_bytes_until<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8]), seed: RngSeed, is_done: impl Fn(u32) -> bool) {
     let strategy = bytes(valid.iter().map(|valid| valid.as_ref().to_vec()).collect());
-    let config = Config { cases: CASES, failure_persistence: None, ..Config::default() };
-    loop {
-        // A runner that has reached its number of cases runs no more, so each round needs a new one.
-        let mut runner = TestRunner::new(config.clone());
+    let config = Config { cases: CASES, failure_persistence: None, rng_seed: seed, ..Config::default() };
+    let mut runner = TestRunner::new(config.clone());
+    for round in 1.. {
+        // A runner that has reached its number of cases runs no more, so each round needs a new one. Its generator
+        // derives from the previous one, because starting from a fixed seed again would repeat the inputs.
+        runner = TestRunner::new_with_rng(config.clone(), runner.new_rng());
         let result = runner.run(&strategy, |FuzzInput(bytes)| {
             let begun = Instant::now();
             read(&bytes);
@@ -128,7 +145,7 @@ fn try_bytes_until<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8]), mut is_don
         if let Err(failure) = result {
             panic!("{failure}");
         }
-        if is_done() {
+        if is_done(round) {
             return;
         }
     }
@@ -141,8 +158,16 @@ pub fn try_text<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&str)) {
 }
 
 #[test]
-fn every_round_tries_more_inputs() {
-    let (inputs, mut rounds) = (std::cell::Cell::new(0), 1..);
-    try_bytes_until(&["valid"], |_| inputs.set(inputs.get() + 1), || rounds.next() == Some(3));
-    assert_eq!(inputs.get(), 3 * CASES);
+fn every_round_tries_more_inputs_and_a_seed_repeats_them() {
+    let inputs_of = |seed: RngSeed| {
+        let inputs = std::cell::RefCell::new(Vec::<Vec<u8>>::new());
+        try_bytes_until(&["valid"], |bytes| inputs.borrow_mut().push(bytes.to_vec()), seed, |rounds| rounds == 2);
+        inputs.into_inner()
+    };
+    let inputs = inputs_of(RngSeed::Fixed(1));
+    let (first, second) = inputs.split_at(CASES as usize);
+    assert_eq!(first.len(), second.len());
+    assert_ne!(first, second);
+    assert_eq!(inputs, inputs_of(RngSeed::Fixed(1)));
+    assert_ne!(inputs_of(RngSeed::Random), inputs_of(RngSeed::Random));
 }

@@ -83,7 +83,7 @@ fn fuzz_node_json() {
     data.save(&accept(&identity(), form(7)).unwrap()).unwrap();
     let path = dir.path().join("node.json");
     let valid = std::fs::read(&path).unwrap();
-    ringmaster_testkit::fuzz::try_bytes(&[&valid], |bytes| {
+    ringmaster_testkit::fuzz::try_file_contents(&[&valid], |bytes| {
         std::fs::write(&path, bytes).unwrap();
         if let Ok(read) = data.identity(NodeId(2), "c") {
             data.save(&read).unwrap();

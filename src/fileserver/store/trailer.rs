@@ -209,7 +209,7 @@ impl BlobTrailer {
 mod tests {
     use super::*;
     use ringmaster_platform::fs;
-    use ringmaster_testkit::fuzz::try_bytes;
+    use ringmaster_testkit::fuzz::try_file_contents;
 
     #[test]
     fn the_size_follows_from_the_length() {
@@ -230,7 +230,7 @@ mod tests {
             CopyRecord { blob_id, copy_id, size: 3 * CHUNK_BYTES - 1, sha256: Sha256([9; 32]), stored_at_wall_ms: 5 };
         let empty = || fs::private().read(true).create(true).truncate(true).open(&path).expect("a file");
         let valid = encode(&record, &[1, 2, 3]);
-        try_bytes(&[&valid], |bytes| {
+        try_file_contents(&[&valid], |bytes| {
             // Fix the record's checksum, so that the later checks are exercised too.
             let mut bytes = bytes.to_vec();
             if let Some(end) = bytes.last_chunk_mut::<RECORD_BYTES>() {
