@@ -67,12 +67,12 @@ impl ConsensusNode {
             ServerState::Follower | ServerState::Candidate => RaftRole::Follower,
             ServerState::Learner | ServerState::Shutdown => RaftRole::Learner,
         });
-        // A node that was just started knows of no commit until a leader tells it.
-        let caught_up = metrics.as_ref().is_some_and(|metrics| {
-            metrics.local_committed.is_some() && metrics.last_applied >= metrics.local_committed
-        });
-        // The flag stays set, because under load some committed batch is always unapplied.
-        let recovered = self.gauges.recovered.fetch_or(caught_up, Ordering::Relaxed) || caught_up;
+        // Only a leader knows how much a restarted node has missed. The target is fixed, because under load some
+        // committed batch is always unapplied.
+        if let Some(committed) = metrics.as_ref().and_then(|metrics| metrics.cluster_committed) {
+            self.gauges.first_commit_index.get_or_init(|| committed.index);
+        }
+        let caught_up = self.gauges.first_commit_index.get().is_some_and(|index| own.applied_index >= Some(*index));
         let lag = lag(own.committed_index, own.applied_index);
         let doubts_quorum = metrics.as_ref().is_some_and(|metrics| self.leaders.doubts_quorum(metrics));
         let in_charge = leader != Some(self.id()) || (self.submissions.leads() && !doubts_quorum);
@@ -92,7 +92,7 @@ impl ConsensusNode {
             schema: self.storage.state.applied().schema,
             leader,
             role,
-            ready: leader.is_some() && recovered && lag <= MAX_LAG && in_charge && serves,
+            ready: leader.is_some() && caught_up && lag <= MAX_LAG && in_charge && serves,
             last_log_index: own.last_log_index,
             applied_index: own.applied_index,
             lag,

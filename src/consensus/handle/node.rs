@@ -60,8 +60,8 @@ pub(crate) struct ConsensusNode {
 /// A node's published status, flags and measurements.
 pub(crate) struct NodeGauges {
     pub status: watch::Sender<ConsensusStatus>,
-    /// The node has applied the entries that were committed when it started.
-    pub recovered: AtomicBool,
+    /// The cluster's commit index when this process first learned it. The node is not ready until it has applied it.
+    pub first_commit_index: OnceLock<u64>,
     /// This node is registering its changed addresses with the cluster.
     pub moving: AtomicBool,
     /// Bytes left on the disk, as last measured.

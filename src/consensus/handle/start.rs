@@ -94,7 +94,7 @@ pub(crate) async fn start(
         leaders: LeaderTracker::new(settings.node_id, &settings.tuning),
         gauges: NodeGauges {
             status: watch::Sender::new(initial_status(&settings, &opened.identity)),
-            recovered: AtomicBool::new(false),
+            first_commit_index: OnceLock::new(),
             moving: AtomicBool::new(false),
             disk_free: Arc::default(),
             disk_reserve: AtomicU64::new(0),
@@ -363,9 +363,11 @@ fn config(tuning: &ConsensusTuning, cluster_name: &str) -> anyhow::Result<Config
         election_timeout_min: ms(tuning.election_min / 2),
         election_timeout_max: ms(tuning.election_max / 2),
         enable_pre_vote: Some(true),
-        // A leader without a quorum periodically pauses its heartbeats, so that followers that still receive them start
-        // an election. A one-way partition would otherwise keep a useless leader in place.
-        quorum_loss_probe_interval: Some(ms(tuning.election_max) * 2),
+        // A leader whose lease has expired sends nothing for this long, so that followers that can still hear it start
+        // an election, which they do within `election_max`. A one-way partition would otherwise keep a useless leader
+        // in place. The lease and this pause together must be shorter than `LeaderTracker::timeout`, or a brief stall
+        // of a follower that the quorum needs would fail all waiting requests.
+        quorum_loss_probe_interval: Some(ms(tuning.election_max * 6 / 5)),
         // By default a restarted leader campaigns at once and without a pre-vote, which would depose its successor.
         enable_leader_restore: Some(false),
         // Safety depends on this setting. A follower that has lost entries has also lost votes, so it must stop

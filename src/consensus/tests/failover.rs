@@ -175,6 +175,29 @@ async fn a_killed_leader_is_replaced_soon() {
     assert!(outages[2] < Duration::from_secs(4), "{outages:?}");
 }
 
+/// The leader pauses replication when its lease expires. The follower lacks an entry and cannot take over, so the
+/// leader must resume before it reports the quorum as lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proposal_survives_a_brief_loss_of_the_quorum() {
+    let tuning = ConsensusTuning {
+        election_min: Duration::from_secs(4),
+        election_max: Duration::from_secs(5),
+        propose_deadline: TIMEOUT,
+        ..ConsensusTuning::default()
+    };
+    let mut cluster = Cluster::started(2, tuning).await;
+    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    let node = cluster.node(leader).clone();
+    set(&node, "a", "1").await.unwrap();
+    cluster.kill(follower);
+    let restart = async {
+        until_status(&node, |status| !status.ready).await;
+        cluster.start(follower).await;
+    };
+    let (proposed, ()) = tokio::join!(set(&node, "a", "2"), restart);
+    proposed.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_without_quorum_fails_fast() {
     let long = Duration::from_secs(600);

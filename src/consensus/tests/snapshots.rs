@@ -20,6 +20,8 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
     until(|| (cluster.node(leader).metrics().purged_index >= 300).then_some(())).await;
     cluster.start(away).await;
     let node = cluster.node(away);
+    let ready = until_status(node, |status| status.ready).await;
+    assert!(ready.applied_index >= Some(300), "ready before the snapshot was installed: {ready:?}");
     let value = get(node, "k299").await.unwrap();
     assert!(value.starts_with("599"), "{value}");
     assert_eq!(get(node, "before").await.as_deref(), Some("1"));

@@ -181,7 +181,11 @@ async fn operation_takes_effect_once_across_leaders() {
         assert_eq!(taken.unwrap_err().kind, RejectionKind::AlreadyExists);
         let address = members[place].peer.trim_start_matches("https://").to_owned();
         let listener = until(|| TcpListener::bind(&address).ok()).await;
-        nodes[place] = Some(start(dir.path(), listener, &members, leads.0).await);
+        let restarted = start(dir.path(), listener, &members, leads.0).await;
+        // A node neither votes nor acknowledges while it installs a snapshot, so the next kill would leave no quorum.
+        let applied = survivor.metrics().applied_index;
+        until(|| (restarted.metrics().applied_index >= applied).then_some(())).await;
+        nodes[place] = Some(restarted);
     }
     for node in nodes.iter().flatten() {
         until(|| (node.status().ready).then_some(())).await;
