@@ -61,6 +61,7 @@ impl ConsensusNode {
     fn record_step_down(&self, journal: &mut LeadershipJournalState, former_term: u64, is_raft_leader: bool) {
         let reason = match journal.intent.take() {
             Some((reason, at)) if at.elapsed() < INTENT_LIFETIME => reason,
+            _ if self.stopper.message().is_some() => StepDownReason::Shutdown,
             _ if is_raft_leader => StepDownReason::NoMajority,
             _ => StepDownReason::Overtaken,
         };
