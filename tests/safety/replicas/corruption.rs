@@ -1,14 +1,19 @@
 //! A flipped bit in a table file stays on its node, which is rebuilt, keeps serving, or can be salvaged.
+//!
+//! The outcome depends on whether a read or a background compaction finds the damage, because RocksDB refuses all
+//! writes after a failed compaction. Each test fixes that order: [`compacted`] rules a compaction out, and
+//! [`restart_into_failing_compaction`] forces one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rocksdb::{BottommostLevelCompaction, CompactOptions, IteratorMode};
 use serde_json::{Value, json};
 
 use super::disagreement::{REBUILT, expect_agreement, lose_a_row, open_state};
 use super::{AcknowledgedFiles, generation, make_leader, with_quick_garbage};
-use ringmaster_harness::{Cluster, Setup, files_below, noise, this_release, until};
+use ringmaster_harness::{Cluster, Process, Setup, files_below, noise, this_release, until};
 
 /// Folders `/p0`, `/p1` and so on, whose properties fill several blocks of a table that nothing else reads.
 const FOLDERS: u64 = 8;
@@ -27,6 +32,25 @@ async fn filled(setup: Setup) -> (Cluster, AcknowledgedFiles) {
         let body = json!({"path": path, "set": (0..10).map(property).collect::<Vec<_>>()});
         assert!(cluster.post_with_retry(&cluster.admin, 0, "/properties", &body).await.0 < 300);
     }
+    (cluster, files)
+}
+
+/// As [`filled`], and each node has its properties in one table file that RocksDB has no reason to compact. It would
+/// otherwise rewrite a new file soon after the flush, to clear the sequence numbers.
+async fn compacted(setup: Setup) -> (Cluster, AcknowledgedFiles) {
+    let (mut cluster, files) = filled(setup).await;
+    for node in 0..cluster.nodes.len() {
+        // A read waits until the node has applied all earlier writes.
+        files.expect_at(&cluster, node, "before the damage").await;
+    }
+    cluster.nodes.iter_mut().for_each(Process::kill);
+    for node in &cluster.nodes {
+        let (db, mut options) = (open_state(&node.data), CompactOptions::default());
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
+        db.compact_range_cf_opt(db.cf_handle("properties").unwrap(), None::<&[u8]>, None::<&[u8]>, &options);
+    }
+    cluster.nodes.iter_mut().for_each(Process::start);
+    cluster.wait_ready().await;
     (cluster, files)
 }
 
@@ -62,6 +86,36 @@ fn damage_properties(cluster: &Cluster) -> Vec<u8> {
     let largest =
         tables(&generation(&cluster.nodes[0].data)).max_by_key(|file| file.metadata().map_or(0, |it| it.len()));
     flip(&largest.unwrap(), |length| length / 2)
+}
+
+/// Damages the properties of the first node, and restarts it with a compaction of the damaged file due.
+fn restart_into_failing_compaction(cluster: &mut Cluster) {
+    /// RocksDB's default `level0_file_num_compaction_trigger`.
+    const COMPACTION_TRIGGER: usize = 4;
+    cluster.nodes[0].kill();
+    let db = open_state(&cluster.nodes[0].data);
+    let properties = db.cf_handle("properties").unwrap();
+    db.set_options_cf(properties, &[("disable_auto_compactions", "true")]).unwrap();
+    // Each new file overlaps the whole table and changes no row.
+    for _ in 0..COMPACTION_TRIGGER {
+        for end in [IteratorMode::Start, IteratorMode::End] {
+            let (key, value) = db.iterator_cf(properties, end).next().expect("a property").unwrap();
+            db.put_cf(properties, key, value).unwrap();
+        }
+        db.flush_cf(properties).unwrap();
+    }
+    drop(db);
+    damage_properties(cluster);
+    cluster.nodes[0].start();
+}
+
+/// Waits until a lone node stops at its next write. That is at the latest the one that turns safe mode on.
+async fn expect_stop_with_advice(node: &mut Process) {
+    assert_eq!(node.wait_exit().await, Some(1), "{}", node.log_tail());
+    let log = node.log_text();
+    let error = log.lines().rfind(|line| line.starts_with("error:")).unwrap_or_default();
+    assert!(error.contains("checksum error") && error.contains("restart this node"), "{log}");
+    assert!(!log.contains("the other nodes elected"), "{log}");
 }
 
 /// Deletes the folders with their properties, and returns how many are left.
@@ -101,7 +155,7 @@ async fn expect_rebuild(cluster: &Cluster, files: &AcknowledgedFiles) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_returning_node_does_not_get_the_damaged_snapshot_of_the_leader() {
-    let (mut cluster, files) = filled(setup(3)).await;
+    let (mut cluster, files) = compacted(setup(3)).await;
     make_leader(&cluster, 0).await;
     cluster.nodes[2].kill();
     purge_log(&cluster).await;
@@ -116,7 +170,7 @@ async fn a_returning_node_does_not_get_the_damaged_snapshot_of_the_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_two_nodes_is_rebuilt_when_a_committed_entry_meets_the_damage() {
     for leader in 0..2 {
-        let (cluster, files) = filled(setup(2)).await;
+        let (cluster, files) = compacted(setup(2)).await;
         purge_log(&cluster).await;
         make_leader(&cluster, leader).await;
         damage_properties(&cluster);
@@ -127,7 +181,7 @@ async fn one_of_two_nodes_is_rebuilt_when_a_committed_entry_meets_the_damage() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_serves_what_it_can_until_it_is_salvaged() {
-    let (mut cluster, mut files) = filled(setup(1)).await;
+    let (mut cluster, mut files) = compacted(setup(1)).await;
     purge_log(&cluster).await;
     damage_properties(&cluster);
     for _ in 0..2 {
@@ -152,18 +206,11 @@ async fn a_lone_node_serves_what_it_can_until_it_is_salvaged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_with_its_whole_log_is_rebuilt_at_its_next_start() {
-    let (mut cluster, files) = filled(Setup::new(1, 2)).await;
-    cluster.nodes[0].kill();
-    // A start writes the table files.
-    cluster.nodes[0].start();
-    cluster.wait_ready().await;
+    let (mut cluster, files) = compacted(Setup::new(1, 2)).await;
     cluster.nodes[0].kill();
     let report = recover(&cluster, &["--without-log"]).unwrap().to_string();
     assert!(report.contains("the Raft log is not used"), "{report}");
-    // An interrupted compaction may have left a second, unused copy of the file.
-    for file in tables(&generation(&cluster.nodes[0].data)).filter(|file| file.metadata().unwrap().len() > 50_000) {
-        flip(&file, |length| length / 2);
-    }
+    damage_properties(&cluster);
     assert_eq!(recover(&cluster, &["--salvage"]).unwrap()["losses"], json!([]));
     for is_damaged in [true, false] {
         cluster.nodes[0].start();
@@ -171,6 +218,36 @@ async fn a_lone_node_with_its_whole_log_is_rebuilt_at_its_next_start() {
         assert_eq!(delete_folders(&cluster, 0).await > 0, is_damaged);
         cluster.nodes[0].kill();
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_node_with_its_whole_log_stops_at_a_failed_compaction_and_is_then_rebuilt() {
+    let (mut cluster, files) = compacted(Setup::new(1, 2)).await;
+    restart_into_failing_compaction(&mut cluster);
+    expect_stop_with_advice(&mut cluster.nodes[0]).await;
+    cluster.nodes[0].start();
+    files.expect_at(&cluster, 0, "after the rebuild").await;
+    assert_eq!(delete_folders(&cluster, 0).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_node_with_a_purged_log_stops_at_a_failed_compaction_and_then_serves_what_it_can() {
+    let (mut cluster, mut files) = compacted(setup(1)).await;
+    purge_log(&cluster).await;
+    restart_into_failing_compaction(&mut cluster);
+    expect_stop_with_advice(&mut cluster.nodes[0]).await;
+    cluster.nodes[0].start();
+    expect_safe_mode(&cluster, "checksum error").await;
+    assert!((1..=2).contains(&delete_folders(&cluster, 0).await), "{}", cluster.nodes[0].log_tail());
+    files.add(&cluster, 0).await;
+    files.expect_at(&cluster, 0, "with a damaged block").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_two_nodes_is_rebuilt_after_a_failed_compaction() {
+    let (mut cluster, files) = compacted(Setup::new(2, 2)).await;
+    restart_into_failing_compaction(&mut cluster);
+    expect_rebuild(&cluster, &files).await;
 }
 
 /// A node does not start without these tables, and moves its state aside.
