@@ -7,10 +7,14 @@ use tokio::io::AsyncWriteExt as _;
 use super::{EXTENT, OFFSET_OCTETS, header, request, send, set_policy, tus};
 use ringmaster_harness::{Cluster, Setup, User, files_below, noise, until};
 
+/// Whether a file server is receiving a copy. Its periodic disk probe writes to the same folder.
+fn is_arriving(cluster: &Cluster) -> bool {
+    cluster.servers.iter().flat_map(|server| files_below(&server.data.join("tmp"))).any(|file| !file.ends_with("probe"))
+}
+
 /// Sends `first` and two more bytes as the body of `request`. The session of `user` ends before those two.
 async fn log_out_during(cluster: &Cluster, user: &User, request: RequestBuilder, first: &[u8]) -> u16 {
-    let arriving = || cluster.servers.iter().any(|server| !files_below(&server.data.join("tmp")).is_empty());
-    until("earlier writes have ended", async || !arriving()).await;
+    until("earlier writes have ended", async || !is_arriving(cluster)).await;
     let (mut writer, body) = tokio::io::duplex(1 << 16);
     let sending = send(request.body(reqwest::Body::wrap_stream(tokio_util::io::ReaderStream::new(body))));
     let meanwhile = async {
@@ -19,7 +23,7 @@ async fn log_out_during(cluster: &Cluster, user: &User, request: RequestBuilder,
             let has_extent = async || cluster.get(0, "/uploads").await.1["uploads"][0]["stored"] == EXTENT;
             until("the first extent is committed", has_extent).await;
         }
-        until("bytes are arriving at a file server", async || arriving()).await;
+        until("bytes are arriving at a file server", async || is_arriving(cluster)).await;
         assert_eq!(cluster.post(user, 0, "/logout", &json!({})).await.0, 204);
         writer.write_all(b"..").await.expect("it is sent");
         drop(writer);
@@ -78,8 +82,7 @@ async fn a_refusal_after_the_first_extent_is_recorded_under_the_key() {
     let locking = async {
         let (first, rest) = bytes.split_at(1 << 20);
         writer.write_all(first).await.expect("it is sent");
-        let arriving = async || cluster.servers.iter().any(|server| !files_below(&server.data.join("tmp")).is_empty());
-        until("bytes are arriving at a file server", arriving).await;
+        until("bytes are arriving at a file server", async || is_arriving(&cluster)).await;
         let lock = cluster.post(admin, 0, "/lock", &json!({"path": "/f"})).await.1;
         writer.write_all(rest).await.expect("it is sent");
         drop(writer);

@@ -88,7 +88,9 @@ async fn sound_replicas_never_disagree() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_apply_drops_a_row_is_detected_within_seconds_and_rebuilt() {
-    let (mut cluster, mut files) = with_files(with_quick_garbage(Setup::new(3, 2))).await;
+    // The faulty node must still lead when it is outvoted, and no file may depend on repair for its second copy.
+    let setup = Setup::new(3, 2).with_long_election_timeout().with("RINGMASTER__REPLICATION__MIN_COPIES", 2);
+    let (mut cluster, mut files) = with_files(with_quick_garbage(setup)).await;
     cluster.nodes[1].kill();
     cluster.nodes[1].set_environment("RINGMASTER__TEST__PLANT", "apply_drops_row".to_owned());
     cluster.nodes[1].start();
@@ -107,7 +109,7 @@ async fn a_leader_whose_apply_drops_a_row_is_detected_within_seconds_and_rebuilt
         cluster.nodes[1].log_text().contains(REBUILT)
     })
     .await;
-    assert!(cluster.nodes[1].log_text().contains("state_damaged"), "it gave up leadership");
+    until("it has given up leadership", async || cluster.nodes[1].log_text().contains("state_damaged")).await;
     let kept = cluster.nodes[1].data.join("state/damaged-1/1/CURRENT");
     until("the damaged state is moved aside", async || kept.exists()).await;
     expect_agreement(&cluster).await;

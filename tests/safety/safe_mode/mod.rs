@@ -79,7 +79,7 @@ fn cli(cluster: &Cluster, arguments: &[&str]) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_erased_until_an_admin_turns_safe_mode_off() {
-    let cluster = Cluster::set_up(fast_garbage(3, 2)).await;
+    let cluster = Cluster::set_up(fast_garbage(3, 2).with("RINGMASTER__REPLICATION__MIN_COPIES", 2)).await;
     store(&cluster, 0..2).await;
     let guest = cluster.user("guest").await;
     assert_eq!(cluster.post(&guest, 0, "/admin/safe-mode", &json!({"on": true})).await.0, 403);

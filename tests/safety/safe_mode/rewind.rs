@@ -33,7 +33,7 @@ async fn drain(cluster: &Cluster, positions: [usize; 2], cancel: bool) {
 /// Files 0 to 4 are on servers 0 and 1 in the snapshot `old`. Then they move to servers 2 and 3, and files 5 to 9
 /// follow.
 async fn cluster_with_an_old_snapshot() -> Cluster {
-    let mut cluster = Cluster::set_up(fast_garbage(3, 4)).await;
+    let mut cluster = Cluster::set_up(fast_garbage(3, 4).with("RINGMASTER__REPLICATION__MIN_COPIES", 2)).await;
     admin(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
     drain(&cluster, [2, 3], false).await;
     store(&cluster, 0..5).await;
