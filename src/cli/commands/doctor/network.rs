@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::StreamExt as _;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use url::Url;
 
 use super::machine::RENEW_HINT;
@@ -29,6 +29,9 @@ const MAX_CONCURRENT_PROBES: usize = 128;
 const MAX_PROBES: usize = 1024;
 /// The default of `raft.election_min`, for a cluster whose configuration is not on this machine.
 const DEFAULT_ELECTION_MIN: Duration = Duration::from_millis(300);
+/// How long a node may know no leader before that is a fault. It allows for several elections at the default timeouts.
+const ELECTION_GRACE: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const NTP_HINT: &str = "synchronize every machine with NTP, for example: timedatectl set-ntp true";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -148,7 +151,8 @@ async fn query_cluster(
         return skip("name a directory node with --url");
     }
     let Ok(directory) = session.directory() else { return skip("log in with `ringmaster login USERNAME`") };
-    let cluster = match directory.cluster().await.map_err(CliError::from) {
+    let polled = poll_until(|| directory.cluster(), |cluster: &ClusterResponse| cluster.leader_id.is_some()).await;
+    let cluster = match polled.map_err(CliError::from) {
         Ok(cluster) => cluster,
         Err(error) if error.exit == CliExitCode::Unavailable => return skip("no node responds"),
         Err(error) => return skip(&parts(&error).0),
@@ -172,6 +176,21 @@ async fn query_cluster(
         }
     }
     true
+}
+
+/// Repeats `request` until it fails, its response is settled, or [`ELECTION_GRACE`] ends. Returns the last result.
+async fn poll_until<T, E, F>(mut request: impl FnMut() -> F, is_settled: fn(&T) -> bool) -> Result<T, E>
+where
+    F: Future<Output = Result<T, E>>,
+{
+    let deadline = Instant::now() + ELECTION_GRACE;
+    loop {
+        let response = request().await?;
+        if is_settled(&response) || Instant::now() >= deadline {
+            return Ok(response);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 fn check_data(data: &DataHealth, report: &mut DoctorReport) {
@@ -392,5 +411,19 @@ async fn connect(url: &str) -> Result<(), String> {
     match timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
         Ok(connected) => connected.map(drop).map_err(|error| error.to_string()),
         Err(_) => Err("the connection timed out".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn waits_for_an_election_but_not_for_a_lost_quorum() {
+        for (leaderless_for, expected) in [(ELECTION_GRACE / 2, true), (ELECTION_GRACE * 2, false)] {
+            let elected_at = Instant::now() + leaderless_for;
+            let request = || std::future::ready(Ok::<bool, ()>(Instant::now() >= elected_at));
+            assert_eq!(poll_until(request, |has_leader: &bool| *has_leader).await, Ok(expected));
+        }
     }
 }
