@@ -44,7 +44,8 @@ pub(crate) async fn run(args: ServeArgs, session: &CliSession) -> Result<(), Cli
     let files_path = if has_disks { folder.files() } else { file_server.server.data_dir.clone() };
     let index = MarkedDataDir::for_directory(&folder.directory(), &config.node.data_dir);
     let files = MarkedDataDir::for_file_server(&folder.file_server(), &files_path);
-    let is_first_start = folder.unclaimed().exists() || folder.joining().exists();
+    let is_joining = folder.joining().exists();
+    let is_first_start = folder.unclaimed().exists() || is_joining;
     mounts::mark_earlier_use(&index, &files, !is_first_start);
     index.check()?;
     // Each of several disks is checked when it is opened.
@@ -82,6 +83,7 @@ pub(crate) async fn run(args: ServeArgs, session: &CliSession) -> Result<(), Cli
     // log failed requests.
     let waits = is_first_start || welcome::has_moved(&config, &node);
     let formed = if waits { tokio::time::timeout(FIRST_START_WAIT, &mut forming).await.ok() } else { None };
+    let file_server_url = file_server.server.advertise();
     let welcoming = async {
         let formed = match formed {
             Some(formed) => formed,
@@ -89,6 +91,9 @@ pub(crate) async fn run(args: ServeArgs, session: &CliSession) -> Result<(), Cli
         };
         let printed = async {
             formed?;
+            if is_joining {
+                welcome::wait_for_file_server(&node, file_server_url.as_str()).await;
+            }
             welcome::print(&folder, (&config, &node), secret, certificate.as_ref(), &first_start, &session.out).await
         };
         if let Err(error) = printed.await {

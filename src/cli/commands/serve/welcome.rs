@@ -66,6 +66,17 @@ pub(super) async fn wait_for_address(config: &DirectoryConfig, node: &DirectoryN
     drop(tokio::time::timeout(SETTLE_TIMEOUT, recorded).await);
 }
 
+/// Waits until the file server at `url` has registered. Only then does the cluster count a new machine and raise its
+/// number of copies, so an earlier `status` would report the health of the smaller cluster.
+pub(super) async fn wait_for_file_server(node: &DirectoryNode, url: &str) {
+    let registered = async {
+        while !node.has_file_server_at(url).await {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    drop(tokio::time::timeout(SETTLE_TIMEOUT, registered).await);
+}
+
 /// Makes signups require an invitation when this server first listens on a non-loopback address, unless an admin has
 /// chosen a signup mode.
 pub(super) async fn restrict_signups(

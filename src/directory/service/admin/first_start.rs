@@ -27,6 +27,12 @@ impl DirectoryNode {
         self.handle().read_local(|store| query::servers(store)).await.is_ok_and(|servers| !servers.is_empty())
     }
 
+    /// Like [`Self::has_file_server`], for the file server that advertises `url`.
+    pub async fn has_file_server_at(&self, url: &str) -> bool {
+        let servers = self.handle().read_local(|store| query::servers(store)).await;
+        servers.is_ok_and(|servers| servers.iter().any(|server| server.url == url.trim_end_matches('/')))
+    }
+
     /// Who may sign up, as far as this node has applied the log. It needs no leader.
     ///
     /// # Errors

@@ -49,6 +49,8 @@ async fn mistakes_leave_nothing_behind_and_status_follows_the_cluster() {
     }
     let join = |own: u16, at: String| format!("--port {own} --join {at} --secret-file a/cluster.secret");
     let second = shell.serve("b", &join(second_port, format!("http://127.0.0.1:{port}")));
+    // The start message means that the machine's file server has registered too.
+    shell.expect("ringmaster ring status", 0, &format!("127.0.0.1:{}", second_port + 3));
     assert!(!second.log().contains("WARN"), "{}", second.log());
     let third = shell.serve("c", &join(third_port, format!("127.0.0.1:{}", port + 2)));
     until("one node may fail", async || {
