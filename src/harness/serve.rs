@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use crate::DEADLINE;
+use crate::cluster::RESERVE;
 use crate::process::{Port, this_release};
 
 /// A running `serve`, which is killed when dropped. Every wait blocks the thread, and panics after [`DEADLINE`].
@@ -29,7 +30,7 @@ impl ServeProcess {
     /// The command `ringmaster serve FOLDER`, to which the caller adds options and variables.
     pub fn command(folder: impl AsRef<Path>) -> Command {
         let mut command = Command::new(this_release());
-        command.arg("serve").arg(folder.as_ref());
+        command.arg("serve").arg(folder.as_ref()).env("RINGMASTER__STORAGE__RESERVE", RESERVE);
         command
     }
 

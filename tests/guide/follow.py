@@ -1,7 +1,7 @@
 """follow.py ARCHIVE FOLDER [ROOT]: run the README and the getting-started page as written, from a release archive.
 
 Three network namespaces stand for the three machines, each with a shell of an ordinary user. Their home folders are
-created in FOLDER. With ROOT, the shells run in that root file system, and FOLDER is a path inside it. Needs root.
+mounted in FOLDER. With ROOT, the shells run in that root file system, and FOLDER is a path inside it. Needs root.
 
 Only three things differ from what a reader does: `serve` runs in the background instead of in its own terminal,
 passwords come from RINGMASTER_PASSWORD instead of a prompt, and `scp` copies between the home folders.
@@ -17,6 +17,9 @@ from pathlib import Path
 
 USER = 1000
 DEADLINE = 120
+LOG_LINES = 30
+# The getting-started page tells the reader to repeat `status` until it prints these.
+FAULT_TOLERANT = ("Healthy: every file has 2 copies", "1 more may fail")
 
 
 def system(command):
@@ -43,6 +46,9 @@ class Machine:
         self.name = name
         self.home = root / folder.relative_to("/") / address
         self.home.mkdir(parents=True)
+        # `doctor` judges free space and sync latency, which must not depend on the host's disk or on other tests.
+        # The size is only a limit: a machine uses about 200 MiB.
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8g,mode=755", "tmpfs", self.home], check=True)
         os.chown(self.home, USER, USER)
         shutil.copy(archive, self.home)
         environment = ["env", "-i", f"HOME={folder / address}", "PATH=/usr/bin:/bin"]
@@ -56,19 +62,20 @@ class Machine:
         self.shell.stdin.flush()
         return int(self.shell.stdout.readline()), (self.home / ".output").read_text()
 
-    def run(self, command, quiet=False):
+    def run(self, command, quiet=False, expected=()):
         if not quiet:
             print(f"{self.name}$ {command}")
         code, output = self.attempt(command)
         if command.startswith("ringmaster status"):
             # The page tells the reader to repeat it while copies are being made.
             deadline = time.monotonic() + DEADLINE
-            while code != 0 and time.monotonic() < deadline:
+            while (code != 0 or not all(text in output for text in expected)) and time.monotonic() < deadline:
                 time.sleep(0.5)
                 code, output = self.attempt(command)
         if not quiet:
             print(output, end="")
         assert code == 0, f"`{command}` exited with {code}: {output}"
+        assert all(text in output for text in expected), f"`{command}` did not print {expected}: {output}"
         return output
 
     def serve(self, command):
@@ -104,17 +111,13 @@ def follow(block, machines):
             if password := re.search(r"(?m)^Password +(\S+)", machine.serve(line)):
                 for each in machines:
                     each.run(f"export RINGMASTER_PASSWORD='{password[1]}'", quiet=True)
+        elif line.startswith("ringmaster status") and all(each.serving for each in machines):
+            machine.run(line, expected=FAULT_TOLERANT)
         elif not line.startswith("#"):
             machine.run(line)
 
 
-def main(archive, folder, root):
-    system("mount -t tmpfs tmpfs /run")
-    system("ip link add switch up type bridge")
-    if root != Path("/"):
-        for name in ("dev", "proc"):
-            subprocess.run(["mount", "--rbind", f"/{name}", root / name], check=True)
-    machines = [Machine(number, root, folder, archive) for number in (1, 2, 3)]
+def follow_pages(archive, machines):
     first, _, third = machines
 
     # The pages are read from the archive too. The README's other blocks need the source.
@@ -132,11 +135,29 @@ def main(archive, folder, root):
         follow(block, machines)
 
     # The page ends by promising that the file stored on one machine survives the loss of that machine.
-    first.run("kill -9 $serve")
+    # Without `wait`, the shell's "Killed" notice could appear in the output of a later command.
+    first.run("kill -9 $serve && ! wait $serve")
     stored = (first.home / "notes/hello.txt").read_text()
     assert stored and third.run("ringmaster cat /notes/hello.txt") == stored
     assert first.run("ringmaster cat /notes/hello.txt") == stored
     third.run("echo more > more.txt && ringmaster put more.txt /notes/more.txt")
+
+
+def main(archive, folder, root):
+    system("mount -t tmpfs tmpfs /run")
+    system("ip link add switch up type bridge")
+    if root != Path("/"):
+        for name in ("dev", "proc"):
+            subprocess.run(["mount", "--rbind", f"/{name}", root / name], check=True)
+    machines = [Machine(number, root, folder, archive) for number in (1, 2, 3)]
+    try:
+        follow_pages(archive, machines)
+    except Exception:
+        for machine in machines:
+            if machine.serving:
+                log = (machine.home / ".serve").read_text().splitlines()
+                print(f"--- serve on {machine.name}", *log[-LOG_LINES:], sep="\n")
+        raise
 
 
 if __name__ == "__main__":
