@@ -1,5 +1,5 @@
 /** The listing follows the changes of other clients, and leaves the user's work alone. */
-import { ask, check, given, row, signUp, step, tell, until } from './page.mjs';
+import { ask, check, given, menu, row, signUp, step, tell, until } from './page.mjs';
 
 const FILES = 40;
 const isFeed = (url) => url.pathname === '/changes';
@@ -130,4 +130,11 @@ await tell(async (page) => {
   await appears('fallback.txt');
   await page.unroute(isFeed);
   await page.waitForResponse((response) => isFeed(new URL(response.url())) && response.ok());
+
+  step('the trash shows a deletion that finishes after it was opened');
+  const trashed = (name) => page.locator('.rows.trash').getByText(name, { exact: true });
+  await page.route((url) => url.pathname === '/delete', (route) => trashed('two.txt').waitFor().then(() => route.continue()));
+  await menu(page, 'a.txt', 'Delete');
+  await page.getByRole('link', { name: 'Trash' }).click();
+  await trashed('a.txt').waitFor();
 }, { expected: [/status of (404|410)/] });

@@ -2,6 +2,7 @@
 import { above, bytes, nameOf, moment, when } from '../base/format.js';
 import { useAnswer } from '../base/poll.js';
 import { linkTo } from '../base/route.js';
+import { useStore } from '../base/store.js';
 import { useTask } from '../base/task.js';
 import { say } from '../base/words.js';
 import { get, post } from '../calls/call.js';
@@ -12,6 +13,7 @@ import { attempt, tell } from '../parts/Notes.js';
 import { another } from '../uploads/names.js';
 import { html, useState } from '../base/preact.js';
 import { each } from './actions.js';
+import { changes } from './listing.js';
 
 async function load(signal) {
   const entries = [];
@@ -44,7 +46,9 @@ async function erase(file) {
 }
 
 export function TrashPage() {
-  const { value: entries, error, again } = useAnswer(load, []);
+  // A deletion or its undo may finish after this page has opened.
+  const changeCount = useStore(changes);
+  const { value: entries, error, again } = useAnswer(load, [changeCount]);
   const [chosen, setChosen] = useState(new Set());
   const selected = entries?.filter((entry) => chosen.has(entry.file_id)) ?? [];
   const toggle = ({ file_id: id }) => setChosen((known) => new Set(known.has(id) ? [...known].filter((other) => other !== id) : [...known, id]));
