@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use ringmaster_harness::{Cluster, Setup, files_below, noise};
+use ringmaster_harness::{Cluster, Setup, files_below, noise, until};
 use ringmaster_testkit::skip::skip;
 
 fn mode(path: &Path) -> u32 {
@@ -20,6 +20,8 @@ fn set_mode(path: &Path, mode: u32) {
 async fn stored_data_is_private_to_its_owner() {
     let mut cluster = Cluster::start(1, 1).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", noise(1, 50_000), &[]).await.0, 201);
+    // A running server may rename a temporary file between the listing and the check.
+    cluster.kill_all();
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         assert_eq!(mode(&process.data), 0o700, "{}", process.data.display());
     }
@@ -34,12 +36,13 @@ async fn stored_data_is_private_to_its_owner() {
     }
 
     // A restart tightens permissions left by an earlier release.
-    cluster.kill_all();
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         set_mode(&process.data, 0o755);
     }
     cluster.start_all();
     cluster.wait_ready().await;
+    // The ring still lists the file server as up from before the restart, so ask the server itself.
+    until("the file server has started", async || cluster.try_metrics(&cluster.servers[0]).await.is_some()).await;
     cluster.wait_for_servers(1).await;
     // The test's own folder is private too, so open it first.
     set_mode(cluster.dir.path(), 0o755);

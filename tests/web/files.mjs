@@ -68,6 +68,8 @@ tell(async (page, _, otherBrowser) => {
   await page.getByRole('button', { name: 'New folder' }).click();
   await page.getByRole('dialog').getByLabel('Name').fill('Letters');
   await page.getByRole('button', { name: 'Create' }).click();
+  // The change feed can bring the row while the dialog still holds the focus.
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
   await row(page, 'Letters').waitFor();
   await page.getByRole('link', { name: 'pixel.png' }).focus();
   await page.keyboard.press('F2');
@@ -159,7 +161,8 @@ tell(async (page, _, otherBrowser) => {
   await row(page, 'Trip').click({ position: { x: 500, y: 10 } });
   await page.getByRole('toolbar').getByRole('button', { name: 'Delete' }).click();
   await row(page, 'Trip').waitFor({ state: 'detached' });
-  await page.getByRole('button', { name: 'Undo' }).click();
+  // The notification of an earlier action may still offer its own undo.
+  await page.locator('.note', { hasText: 'Moved Trip to the trash.' }).getByRole('button', { name: 'Undo' }).click();
   await row(page, 'Trip').waitFor();
   await menu(page, 'Trip', 'Delete');
   await page.getByRole('link', { name: 'Trash' }).click();

@@ -14,7 +14,8 @@ use ringmaster_harness::{Cluster, Setup, until};
 #[tokio::test(flavor = "multi_thread")]
 async fn basic_file_operations_work() {
     let Some(script) = BrowserScript::find("files.mjs") else { return };
-    let cluster = without_accounts(3, 3).await;
+    // An election can cause a 503, which the browser logs as an error even though the page retries.
+    let cluster = start(Setup::new(3, 3).with_long_election_timeout()).await;
     script.run(cluster, handle_request).await;
 }
 
