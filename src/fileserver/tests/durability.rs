@@ -381,7 +381,7 @@ async fn server_is_dead_while_its_disk_hangs() {
     assert!(Command::new("mkfifo").arg(&file).status().expect("coreutils are there").success());
     let read = || async {
         while answers().await {
-            drop(blobs.head(at, BlobId(1)).await);
+            drop(tokio::time::timeout(Duration::from_secs(2), blobs.head(at, BlobId(1))).await);
         }
     };
     // Each read times out at the client, but stays blocked in the server.

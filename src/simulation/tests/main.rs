@@ -75,7 +75,7 @@ fn a_failure_names_a_seed_that_replays_it() {
 fn rejects_unknown_bugs_and_trials() {
     let (code, text) = simulate(&["--bug=no_such_bug"]);
     assert!(code == 2 && text.contains("no_append_sync"), "{text}");
-    let (code, text) = simulate(&["--trials=no such trial", "--seeds=1"]);
+    let (code, text) = simulate(&["--trials=no such trial", "--from=1", "--seeds=1", "--size=tiny"]);
     assert!(code == 2 && text.contains("no trial has"), "{text}");
 }
 

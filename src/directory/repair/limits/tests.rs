@@ -181,12 +181,25 @@ async fn cancelled_waiter_takes_no_slot() {
 
 /// How many of 300 waiting copies run at once, and how many begin in 10 seconds, if each takes `takes`.
 async fn throughput(limits: &RepairLimiter, urgency: RepairPriority, takes: Duration) -> (usize, usize) {
+    throughput_up_to(usize::MAX, limits, urgency, takes).await
+}
+
+/// Like [`throughput`], but requests no further copy once more than `enough` have begun.
+async fn throughput_up_to(
+    enough: usize,
+    limits: &RepairLimiter,
+    urgency: RepairPriority,
+    takes: Duration,
+) -> (usize, usize) {
     let begins = Mutex::new(Vec::new());
     let worker = async |_| loop {
         let pair = [1, 2].map(ServerId);
         let _place = limits.acquire_batched(urgency, &pair).await;
         begins.lock().push(Instant::now());
         tokio::time::sleep(takes).await;
+        if begins.lock().len() > enough {
+            break;
+        }
     };
     let workers = futures_util::future::join_all((0..300).map(worker));
     let _: Result<Vec<()>, _> = tokio::time::timeout(Duration::from_millis(9_990), workers).await;
@@ -213,7 +226,7 @@ async fn idle_servers_and_a_configured_bandwidth_have_no_duty_cycle() {
     idle.set_loads([1, 2].map(|id| (ServerId(id), IDLE_LOAD)).into());
     for limits in [idle, limits(1024 * MIB, 1024 * MIB)] {
         assert!(!limits.yields_everywhere());
-        assert!(throughput(&limits, repair(2, MIB), SHORT_DELAY).await.1 > 1_500);
+        assert!(throughput_up_to(1_500, &limits, repair(2, MIB), SHORT_DELAY).await.1 > 1_500);
     }
 }
 
