@@ -171,7 +171,7 @@ mod tests {
         progress.begin(7, true);
         progress.record_blob(BlobId(9), 1);
         let valid = serde_json::to_vec(&progress).expect("it can be written");
-        ringmaster_testkit::fuzz::try_bytes(&[valid], |bytes| {
+        ringmaster_testkit::fuzz::try_file_contents(&[valid], |bytes| {
             std::fs::write(dir.path().join(FILE), bytes).expect("written");
             let (file, progress) = ScrubProgressFile::open(dir.path());
             file.write(&progress).expect("written");
