@@ -287,6 +287,10 @@ impl ExtentRepair {
                     for wanted in [Leaving, Awaited, Unverified, Gone] {
                         let others = self.replicas.iter().filter(|(_, state)| *state == wanted);
                         let others = others.map(|(replica, _)| replica.server_id);
+                        // With enough good copies, an unverified one is never checked again. Keeping it would bar its
+                        // server from taking the copy that a drain waits for.
+                        let is_surplus = wanted == Unverified && staying >= self.copies;
+                        let others = others.filter(|id| !is_surplus || self.is_leaving(*id));
                         slots.extend(others.filter(|id| receipt(*id).is_none()).map(ReplicaSlot::Kept));
                     }
                     slots.truncate(usize::from(MAX_COPIES));

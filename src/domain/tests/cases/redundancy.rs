@@ -192,3 +192,20 @@ fn a_plan_counts_the_extents_that_are_unreadable_already() {
         assert_eq!(page.unreadable, 1, "{away:?}");
     }
 }
+
+#[test]
+fn a_damaged_copy_on_the_only_other_machine_does_not_block_a_drain() {
+    let mut cluster = on(&["a", "a", "b", "c"]);
+    let at = write(&mut cluster, &[3, 4]).expect("it is stored");
+    let damaged = CopyAt { server_id: ServerId(3), blob_id: extent(&cluster, at).blob_id, copy_id: CopyId(1) };
+    cluster.must(command::Report { copies: vec![damaged] }.into());
+    cluster.must(command::Drain { server_id: ServerId(4) }.into());
+    // While server 3 could not replace its copy, repair has put both new copies on one machine.
+    let Extent { blob_id, placement_rev, .. } = extent(&cluster, at);
+    let made = [1, 2].map(|id| ReplicaSlot::Made(receipt(&cluster, ServerId(id))));
+    let slots = [made, [4, 3].map(|id| ReplicaSlot::Kept(ServerId(id)))].concat();
+    cluster.must(command::Rehome { changes: vec![ReplicaSetChange { at, blob_id, placement_rev, slots }] }.into());
+    assert_eq!(holders(&cluster, at), [1, 2, 4, 3]);
+    repair(&mut cluster);
+    assert_eq!(holders(&cluster, at), [1, 3]);
+}
