@@ -30,13 +30,12 @@ impl TusMetadata {
         let invalid = || ApiError::invalid("Upload-Metadata is not valid: send `key base64,key base64`");
         let (mut values, mut redacted) = (Vec::<(String, String)>::new(), Vec::new());
         for line in headers.get_all(METADATA) {
-            // A stored header has no tabs. They are replaced first, so that it has the keys that were checked here.
-            let line = line.to_str().map_err(|_| invalid())?.replace('\t', " ");
-            for pair in line.split(',') {
+            for pair in line.to_str().map_err(|_| invalid())?.split(',') {
                 let (key, value) = pair.trim().split_once(' ').unwrap_or((pair.trim(), ""));
                 let bytes = BASE64_STANDARD.decode(value.trim()).map_err(|_| invalid())?;
-                if key != "lock_token" {
-                    redacted.push(pair.to_owned());
+                // A stored header has no tabs, and a space in place of one would change the key.
+                if key != "lock_token" && !key.contains('\t') {
+                    redacted.push(pair);
                 }
                 if !KEYS.contains(&key) {
                     continue;
@@ -49,7 +48,7 @@ impl TusMetadata {
                 values.push((key.to_owned(), value));
             }
         }
-        Ok(Self { values, redacted: redacted.join(",").trim().to_owned() })
+        Ok(Self { values, redacted: redacted.join(",").replace('\t', " ").trim().to_owned() })
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
@@ -129,11 +128,9 @@ mod tests {
     }
 
     #[test]
-    fn a_tab_ends_a_key_as_a_space_does() {
-        let metadata = read(b"lock_token\tc2VjcmV0,\tpath\tL2E=").expect("tabs are white space");
-        assert_eq!((metadata.get("path"), metadata.get("lock_token")), (Some("/a"), Some("secret")));
-        assert_eq!(metadata.redacted, "path L2E=");
-        assert!(read(b"file\tname L2E=").is_none() && read(b"lock_token\tsecret").is_none());
+    fn a_key_with_a_tab_is_accepted_but_not_stored() {
+        let metadata = read(b"lock_token\tsecret,file\tname L2I=,\tpath L2E=").expect("tus allows tabs in keys");
+        assert_eq!((metadata.get("path"), metadata.redacted.as_str()), (Some("/a"), "path L2E="));
     }
 
     #[test]
